@@ -6,6 +6,7 @@ made, because the model of points alone takes longer to import than the rest of 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing
 from datetime import datetime
@@ -653,7 +654,8 @@ class Client:
     async def send(self, path: AnyPath, value: Any, *, author: str | None = None) -> None:
         """Send an event to the listeners on all connected nodes. It is not stored."""
         where, data = path_of(path), packed(value)
-        await self._done(lambda id: p.SendEvent(id, where, data, author), WRITE_TIMEOUT_S)
+        timeout_s = math.inf if self._session.options.dates_events else WRITE_TIMEOUT_S
+        await self._done(lambda id: p.SendEvent(id, where, data, author), timeout_s)
 
     def post(self, path: AnyPath, value: Any, refused: Callable[[KvError], None], *, author: str | None = None) -> bool:
         """Send an event without waiting for an answer. Returns False, and sends nothing, unless the connection is idle;
@@ -722,6 +724,11 @@ class Client:
     ) -> Any:
         answer = await self._session.call(make(self._session.next_id()), timeout_s, read=read, again=again)
         return done_value(answer)
+
+
+async def round_trip(client: Client) -> None:
+    """Wait, without a time limit, until a node has read all that the client has sent to it."""
+    await client._session.call(p.Ping(client._session.next_id()), math.inf, read=True)
 
 
 def observe_writes(client: Client, callback: Callable[[Sequence[p.Op]], None]) -> None:

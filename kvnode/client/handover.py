@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import HANDOVER, AnyRequest
+from kvnode.data.lateness import LATE
 
 MOST_REMEMBERED: Final = 10_000
 
@@ -77,7 +78,7 @@ class _Route:
         count = next((at for at, one in enumerate(self.detours, 1) if (one.path, one.value_hash) == wanted), 0)
         if count:
             detour = [self.detours.popleft() for _ in range(count)][-1]
-            if len(detour.allowed) < MOST_REMEMBERED:
+            if len(detour.allowed) < MOST_REMEMBERED and LATE not in row.author:  # the next one is not late
                 detour.allowed[row.path, detour.author] = replace(row, value=b"")
 
 

@@ -32,3 +32,7 @@ class Options:
     """A first path element. Clients in one event loop that set this pass its events to each other directly."""
     max_call_bytes: int = 256 << 20
     """The limit on the total size of the calls in flight."""
+    dates_events: bool = False
+    """Give events their time in place of a deadline. A stalled node then passes them on late, with their ``age``, and
+    ``send`` has no time limit. This suits reports, which cannot be repeated later.
+    """

@@ -186,7 +186,7 @@ class SendEvent(Message, frozen=True, array_like=True, tag=70):
     """Send an unstored message to listeners on all nodes. Answer: Done; with `quiet`, only a failure.
 
     `served` has the tags of the follow streams to which the sender has handed the event itself.
-    `deadline_ms` is as in :class:`Batch`.
+    `deadline_ms` is as in :class:`Batch`. `sent_ms` is on the same clock, and lets the node mark the event as late.
     """
 
     id: int
@@ -196,6 +196,7 @@ class SendEvent(Message, frozen=True, array_like=True, tag=70):
     quiet: bool = False
     served: tuple[int, ...] = ()
     deadline_ms: int | None = None
+    sent_ms: int | None = None
 
 
 class Events(Message, frozen=True, array_like=True, tag=71):

@@ -10,8 +10,8 @@ import asyncio
 import contextvars
 import itertools
 import random
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -150,10 +150,10 @@ class VirtualNode:
 
     # -- clients -----------------------------------------------------------------------------------------------
 
-    def connect(self, author: str = "") -> AbstractAsyncContextManager[Client]:
+    def connect(self, author: str = "", **more: Any) -> AbstractAsyncContextManager[Client]:
         """Open a client, which waits for the node if that is away."""
         author = author or self.author
-        return connect(str(ADDRESS), author=author, patient=True, transport=self._clients, random=lambda: 0.0)
+        return connect(str(ADDRESS), author=author, patient=True, transport=self._clients, random=lambda: 0.0, **more)
 
     async def get(self, path: Path | str) -> Reading:
         async with self.connect() as kv:
@@ -176,6 +176,13 @@ class VirtualNode:
             self._clients.close()
         else:
             self._clients.opened.set()
+
+    @contextmanager
+    def stalled(self) -> Iterator[None]:
+        """During the block, the node reads nothing from its clients, although their connections stay open."""
+        self._clients.stall()
+        yield
+        self._clients.resume()
 
     def join(self, other: VirtualNode) -> None:
         """Link two nodes, unless they are linked."""

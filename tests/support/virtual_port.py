@@ -23,6 +23,8 @@ class _Wire(asyncio.Transport):
     """One end of a connection on asyncio. It costs a fraction of an anyio stream."""
 
     far: _Wire
+    unread: list[bytes] | None = None
+    """What has arrived while this end is stalled."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -34,7 +36,9 @@ class _Wire(asyncio.Transport):
         asyncio.get_running_loop().call_soon(self.far._receive, data)
 
     def _receive(self, data: bytes) -> None:
-        if not self._is_closing:
+        if self.unread is not None:
+            self.unread.append(data)
+        elif not self._is_closing:
             self.connection.data_received(data)
 
     def write_eof(self) -> None:
@@ -63,6 +67,10 @@ def _pair() -> tuple[Connection, Connection]:
     return one.connection, other.connection
 
 
+def _wire_of(connection: Any) -> _Wire:
+    return connection._transport
+
+
 class Port:
     """A transport that leads to `listener`. While it is closed, callers wait, so they are back as soon as it opens."""
 
@@ -71,6 +79,7 @@ class Port:
         self.opened = anyio.Event()
         self.opened.set()
         self._connections: list[Connection] = []
+        self._is_stalled = False
 
     @asynccontextmanager
     async def dial(self, address: Address) -> AsyncIterator[Connection]:
@@ -78,8 +87,23 @@ class Port:
         near, far = _pair()
         self.listener.arrive(far)
         self._connections += (near, far)
+        if self._is_stalled:
+            _wire_of(far).unread = []
         async with running(near):
             yield near
+
+    def stall(self) -> None:
+        """Let the listener's side read nothing until :meth:`resume`. Only on asyncio."""
+        self._is_stalled = True
+        for far in self._connections[1::2]:
+            _wire_of(far).unread = []
+
+    def resume(self) -> None:
+        self._is_stalled = False
+        for wire in map(_wire_of, self._connections[1::2]):
+            unread, wire.unread = wire.unread, None
+            if unread:
+                wire._receive(b"".join(unread))
 
     def close(self) -> None:
         """End all connections."""

@@ -183,7 +183,8 @@ class _Signal(_Binding):
             try:
                 await self.link.kv.send(input.dest, input.converter.to_tree(value))
             except AWAY:  # events are not delivered late, but the last value is
-                feed.tell(self._queue[-1] if self._queue else value)
+                if self._queue:
+                    feed.tell(self._queue[-1])
                 self._queue.clear()
             except KvError as error:
                 raise Failed(error.code, f"the node refuses the event {input.dest}: {error}") from None

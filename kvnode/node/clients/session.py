@@ -15,6 +15,7 @@ from typing import Any, Final
 import anyio
 import anyio.lowlevel
 from anyio.abc import TaskGroup
+from msgspec.structs import replace
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.admin_messages import History, Recalled
@@ -23,6 +24,7 @@ from kvnode.codec.framing import FrameError, frame
 from kvnode.core.effects import Notify
 from kvnode.core.path import path_key
 from kvnode.data.clock import SYSTEM
+from kvnode.data.lateness import PROMPT_S, delayed
 from kvnode.node.driver import READ_BYTES
 from kvnode.node.membership import Caller
 from kvnode.security.rights import Rights, Visit
@@ -320,6 +322,9 @@ class ClientSession:
 
     def _send_event(self, request: p.SendEvent) -> None:
         """Within a host, an event is late only if the host is busy. Its sender would not repeat a press."""
+        if request.sent_ms is not None and (delay_s := (self._clock_ms() - request.sent_ms) / 1000) >= PROMPT_S:
+            author = self._author if request.author is None else request.author
+            request = replace(request, author=delayed(author, delay_s))
         if self._is_on_this_host or not self._refuse_if_late(request):
             self._calls.handlers[p.SendEvent](request)
 

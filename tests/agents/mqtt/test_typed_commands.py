@@ -55,7 +55,7 @@ class House:
             trust.sign(ADMIN_KEY, GRANT, name, {"rules": [[patterns, [], "read"], [patterns, [], "write"]]}, 5)
         self.users = ClusterUsers(SimpleNamespace(), lambda *problem: None, lambda: 0.0, self.view.typed)
         self.users._trust = trust
-        self.upstream.roles = self.upstream.broker.access = self.users
+        self.upstream.admission.roles = self.upstream.broker.access = self.users
         devices = house({"home.sofa": "light", "home.desk": "light", "home.lock": "lock", "home.blind": "cover"})
         sources = devices.sources | thermostat(*RANGE).sources
         self.has({f"@.sources.{path}": source.value() for path, source in sources.items()} | ABOUTS)

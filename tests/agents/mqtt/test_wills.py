@@ -168,14 +168,14 @@ def test_a_large_message_is_stored_in_parts_that_go_with_it():
     assert all(host.node.change(path).deleted for path in parts)
 
 
-@pytest.mark.parametrize("retain", [False, True])
-def test_a_stalled_node_holds_publishers_back(retain):
+@pytest.mark.parametrize(("retain", "stall_s"), [(False, 2), (True, 4)])
+def test_a_slow_node_holds_publishers_back(retain, stall_s):
     host = Host()
     camera = host.client("camera", keep_alive=1)
     for _ in range(20):
         camera.send(Publish("picture", bytes(1_000_000), 0, retain))
     assert host.upstream.is_full
-    for _ in range(4):
+    for _ in range(stall_s):
         host.broker.tick(host.broker.now + 1)
     assert not camera.connection.over
     host.wait()

@@ -15,6 +15,7 @@ from kvagents.framework.tree.takeover import STARTING_S, MissedEvents
 from kvnode.client import Change, Client, EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.lateness import may_act
 
 
 class Replay:
@@ -56,8 +57,11 @@ class Replay:
             self._missed.end(subscriber)
 
     def deliver_live(self, event: EventItem) -> None:
-        """Give a live event to the subscribers that have not had it replayed."""
+        """Give a live event to the subscribers that have not had it replayed. A late one is only for readings."""
+        is_only_a_reading = event.age > 0 and not may_act(event.author)
         for subscriber in subscribers_of(self._topics.matching(event.path)):
+            if is_only_a_reading and not subscriber.is_reading:
+                continue
             if self._missed is None or self._missed.is_new_to(subscriber, subscriber.config, event):
                 subscriber.on_item(event)
 
@@ -88,6 +92,8 @@ class Replay:
             return
         for subscriber in list(topic.subscribers):
             if subscriber.is_reading and self._is_overwritten(event):
+                continue
+            if not subscriber.is_reading and not may_act(event.author):
                 continue
             is_due = self._missed.is_due(subscriber, event, is_reading=subscriber.is_reading)
             if is_due and self._missed.is_new_to(subscriber, subscriber.config, event):

@@ -184,7 +184,7 @@ class _Member:
             stack.callback(link.reporter.trust, link.path)
             async with anyio.create_task_group() as tasks:
                 if self.person.owntracks:
-                    stack.callback(link.subscribe(self.person.topic, self._hear, below=True))
+                    stack.callback(link.subscribe(self.person.topic, self._hear, below=True, is_reading=True))
                     tasks.start_soon(self._catch_up)
                 link.up()
                 while True:

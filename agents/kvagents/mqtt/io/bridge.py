@@ -37,8 +37,11 @@ from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
 from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed, read_meta
 from kvagents.mqtt.tree.view import RETAINED
-from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Uptodate
+from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Unavailable, Uptodate
+from kvnode.client.errors import UNKNOWN
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+from kvnode.data.lateness import PROMPT_S, delayed, repeated
 from kvnode.model.hosts import agent_of
 from kvnode.model.outcomes import unmarked
 
@@ -48,6 +51,8 @@ BRIDGES: Final = Path(("@", "mqtt", "bridges"))
 MARK: Final = "kvnode"
 """The user property that lists the clusters a message has passed through."""
 KEEP_ALIVE_S: Final = 60
+RETRY_S: Final = 1.0
+"""The pause before a message is offered again to a node that has not answered."""
 SEEN_EVERY_S: Final = 60.0
 SHARED_EVERY_S: Final = 1.0
 """The delay before a new or deleted topic is recorded in the tree."""
@@ -111,6 +116,8 @@ class _Bridge:
         """Their properties, by path below :data:`RETAINED`. These are written before the message."""
         self._outbox: Final = Outbox(self._report)
         self._mark = ""
+        self._arrived_at = 0.0
+        """When the messages that are being imported have arrived, at the earliest."""
         self._incomplete = parts
         """The number of subtrees whose snapshot is still arriving."""
         self._is_complete: Final = anyio.Event()
@@ -135,7 +142,7 @@ class _Bridge:
         if isinstance(item, EventItem):
             message = event_message(topic, item.value, item.author)
             message.retain = False  # it had nothing to clear here, and must clear nothing there
-            is_overdue = not message.qos and item.age > 0  # it has waited for the agent's start
+            is_overdue = not message.qos and item.age > 0  # it has waited for the agent or for a node
             is_own = unmarked(item.author) == unmarked(self._author)
             stays = is_own or is_overdue or self._is_held_back(item)
             if not stays and (packet := self._packet(message)):
@@ -220,8 +227,17 @@ class _Bridge:
                 tasks.start_soon(self._outbox.run, client)
                 tasks.start_soon(self._record_seen, client, seen)
                 tasks.start_soon(self._record_shared)
-                while True:
-                    await self._take(await self._next(client))
+                await self._import(client)
+
+    async def _import(self, client: MqttClient) -> None:
+        """Take the remote broker's messages. Those that have queued up behind a wait count as from its beginning."""
+        is_catching_up = False
+        while True:
+            messages = await self._next(client)
+            if not is_catching_up:
+                self._arrived_at = SYSTEM.steady()
+            await self._take(messages)
+            is_catching_up = SYSTEM.steady() - self._arrived_at >= PROMPT_S and not client.messages.is_empty
 
     async def _subscribe(self, client: MqttClient) -> None:
         wanted = [
@@ -259,6 +275,7 @@ class _Bridge:
                 there[topic] = message
             elif topic is not None:
                 live.append(message)
+        self._arrived_at = SYSTEM.steady()
         if self._link.in_trial():
             await self._take([*there.values(), *live])
             return
@@ -349,7 +366,7 @@ class _Bridge:
                 size = 0
             size += length
             if not packet.retain:
-                await self._events.send(self._link, path, event_value(message), self._author + event_marks(message))
+                await self._send(path, message)
             elif packet.payload:
                 if meta := meta_of(message):
                     writes[RETAINED / path[1:]] = Put(RETAINED / path[1:], meta, if_changed=True)
@@ -358,12 +375,29 @@ class _Bridge:
                 writes[path] = Del(path)
         await self._write(writes)
 
+    async def _send(self, path: Path, message: Message) -> None:
+        """Send a live message as an event, and wait for the node if need be. The other broker will not repeat it."""
+        author = self._author + event_marks(message)
+        mark = delayed
+        while True:
+            delay_s = SYSTEM.steady() - self._arrived_at
+            try:
+                await self._events.send(self._link, path, event_value(message), mark(author, delay_s))
+            except Unavailable as error:
+                if error.outcome == UNKNOWN:
+                    mark = repeated
+                await anyio.sleep(RETRY_S)
+            else:
+                return
+
     async def _write(self, writes: dict[Path, Put | Del]) -> None:
         while writes:
             try:
                 await self._link.kv.batch(list(writes.values()), idempotent=True, author=self._author, timeout=10)
             except AckTimeout:
                 break  # the writes were applied
+            except Unavailable:
+                await anyio.sleep(RETRY_S)  # the messages behind these have been acknowledged too
             except KvError as error:
                 if error.code != "wrong_type":
                     raise Failed(error.code, f"messages cannot be written: {error}") from None

@@ -13,7 +13,9 @@ from kvagents.mqtt.tree import TreeUpstream
 from kvagents.mqtt.tree.demand import ALWAYS
 from kvagents.mqtt.tree.node import LazyWrites, Then, WriteResult
 from kvnode.client import AckTimeout, CasFailed, Client, Del, KvError, Put, Unavailable
+from kvnode.client.api import round_trip
 from kvnode.core.path import Path
+from kvnode.data.lateness import delayed
 
 log: Final = logging.getLogger(__name__)
 
@@ -46,6 +48,11 @@ class _Event(NamedTuple):
     value: Any
     author: str
     then: Then | None
+    queued_at: float
+
+
+class _Confirmation(NamedTuple):
+    then: Callable[[], None]
 
 
 class NodeLink:
@@ -61,12 +68,14 @@ class NodeLink:
         self._upstream: Final = upstream
         self._clock: Final = clock
         self._flush: Final = flush
-        self._jobs: deque[_Write | _Event] = deque()
+        self._jobs: deque[_Write | _Event | _Confirmation] = deque()
+        self._event_calls: Final[set[anyio.CancelScope]] = set()
+        """The events and confirmations in flight. They end with their connection."""
         self._batches = 0
         self._idle: list[anyio.Event] = []
         self._stream: Final = kv.follow(ALWAYS, wait_s=CATCH_UP_S)
         upstream.demand.through(self._stream.add)
-        upstream.post = self._post
+        upstream.outbox.posting = self
         upstream.broker.on_filter = lambda parsed: upstream.uses(parsed.levels[0])
         self.loaded: Final = anyio.Event()
         """Set once the retained messages and the entries of clients have been read."""
@@ -85,13 +94,25 @@ class NodeLink:
         there = False
         async for node in self._kv.link_changes():
             if there:
+                self._upstream.broker.now = self._clock()
                 self._upstream.node_lost()
+                self._drop_jobs()
                 self._flush()
             if node:
                 self._upstream.node_connected(self, node, self._clock())
             if node or there:
                 log.info("the node is %s", "connected" if node else "unreachable", extra={"at": node} if node else {})
             there = bool(node)
+
+    def _drop_jobs(self) -> None:
+        """Send nothing on the next connection that was meant for the last. The upstream hands it on with its delay."""
+        for scope in self._event_calls:
+            scope.cancel()
+        jobs = self._jobs
+        self._jobs = deque()
+        for job in jobs:
+            if isinstance(job, _Write):
+                job.then(WriteResult.LOST, "")
 
     async def _follow(self) -> None:
         async with self._stream as stream:
@@ -113,12 +134,17 @@ class NodeLink:
 
     def send(self, path: Path, value: Any, author: str, then: Then | None) -> None:
         """See :class:`~kvagents.mqtt.tree.node.Node`."""
-        self._put(_Event(path, value, author, then))
+        self._put(_Event(path, value, author, then, self._clock()))
 
-    def _post(self, path: Path, value: Any, author: str, refused: Callable[[object], None]) -> bool:
+    def post(self, path: Path, value: Any, author: str, refused: Callable[[KvError], None]) -> bool:
+        """See :class:`~kvagents.mqtt.tree.node.Posting`."""
         return not self._jobs and self._kv.post(path, value, refused, author=author)
 
-    def _put(self, job: _Write | _Event) -> None:
+    def confirm(self, then: Callable[[], None]) -> None:
+        """See :class:`~kvagents.mqtt.tree.node.Posting`."""
+        self._put(_Confirmation(then))
+
+    def _put(self, job: _Write | _Event | _Confirmation) -> None:
         self._jobs.append(job)
         if self._idle:
             self._idle.pop().set()
@@ -135,16 +161,31 @@ class NodeLink:
                 self._idle.append(wake)
                 await wake.wait()
                 continue
-            event = self._jobs.popleft() if isinstance(job, _Event) else None
-            writes = [] if event else self._joined()
-            if self._jobs and self._idle:
-                self._idle.pop().set()
-            await (self._send(event) if isinstance(event, _Event) else self._write(writes))
+            if isinstance(job, _Write):
+                writes = self._joined()
+                self._wake_next()
+                await self._write(writes)
+                continue
+            self._jobs.popleft()
+            self._wake_next()
+            with anyio.CancelScope() as scope:
+                self._event_calls.add(scope)
+                await (self._send(job) if isinstance(job, _Event) else self._confirm(job))
+            self._event_calls.remove(scope)
+
+    def _wake_next(self) -> None:
+        if self._jobs and self._idle:
+            self._idle.pop().set()
+
+    async def _confirm(self, job: _Confirmation) -> None:
+        await round_trip(self._kv)
+        job.then()
+        self._flush()
 
     async def _send(self, job: _Event) -> None:
         outcome, why = WriteResult.DONE, ""
         try:
-            await self._kv.send(job.path, job.value, author=job.author)
+            await self._kv.send(job.path, job.value, author=delayed(job.author, self._clock() - job.queued_at))
         except Unavailable:
             outcome = WriteResult.LOST
         except KvError as error:

@@ -36,11 +36,13 @@ from .own_logins import OwnLogins
 from .report import ASSIGNED, BrokerReporter
 from .server import Login, Server
 from .session_file import SessionFile, SessionKeeper
+from .unsent_file import UnsentFile
 
 CONNECTIONS: Final = 10_000
 """Maximum number of concurrent clients per listener."""
 
 STATISTICS_EVERY_S: Final = 10.0
+CLIENT_OPTIONS: Final = ClientOptions(write_without_disk=True, hands_over=EXACT, dates_events=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +91,7 @@ class Parts:
         self.broker: Final = Broker(upstream, options.limits, _new_id, wants_login=wants_login)
         upstream.broker = self.broker
         self._upstream: Final = upstream
+        self.outbox: Final = upstream.outbox
         self.broker.on_denied = lambda client, why: self._problem(client, "not_authorized", why)
         self.server: Final = Server(self.broker, clock, login)
         self.server.next_due = upstream.presence.next_due
@@ -97,14 +100,14 @@ class Parts:
         upstream.is_metered = self.report.is_metered
         self.server.on_login = self.report.on_login
         self.server.on_secret_changed = self.report.refusals.secret_changed
-        upstream.mended = self.report.mended
+        upstream.admission.mended = self.report.mended
         self.broker.on_unexpected_tls = self.report.unexpected_tls
         self.broker.on_admitted = self.report.admitted
 
     def cluster_users(self, own: OwnLogins, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
         users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed, own)
-        self._upstream.roles = users
+        self._upstream.admission.roles = users
         if now:
             users.take_over()
         return users
@@ -152,9 +155,8 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
         for listener in listeners:
             stack.push_async_callback(_shielded, listener.aclose)
         identity = await _identity(options.data)
-        writing = ClientOptions(write_without_disk=True, hands_over=EXACT)
         kv = await stack.enter_async_context(
-            connect(options.nodes, author="mqtt", patient=True, identity=identity, options=writing)
+            connect(options.nodes, author="mqtt", patient=True, identity=identity, options=CLIENT_OPTIONS)
         )
         parts = Parts(options, kv, login, wants_login=wants_login)
         parts.broker.acl = logins if options.acl else None
@@ -166,6 +168,9 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
                 )
                 await _load(keeper, options.data)
                 tasks.start_soon(keeper.run)
+                unsent = UnsentFile(options.data, parts.outbox)
+                await unsent.load()
+                tasks.start_soon(unsent.run)
             logins.watch_over(parts.server)
             tasks.start_soon(logins.follow)
             tasks.start_soon(logins.publish, kv, options.name)

@@ -21,6 +21,11 @@ class Unread(ObjectReceiveStream[Publish]):
         self._bytes = 0
         self._read: Final = Wakeup()
 
+    @property
+    def is_empty(self) -> bool:
+        """True if no message is waiting."""
+        return not self._sender.statistics().current_buffer_used
+
     async def send(self, packet: Publish) -> None:
         """Add a message once there is room. Raises BrokenResourceError if the reader has closed the stream."""
         while self._bytes >= self._most_bytes and self._sender.statistics().open_receive_streams:

@@ -20,6 +20,7 @@ class IncomingMessage(NamedTuple):
     user: str
     present: Present | None
     answer: Answer | None
+    received_at: float
     served: frozenset[Session] = frozenset()
     """The sessions that got it ahead of a live message, while it was held."""
 
@@ -37,11 +38,13 @@ class HeldMessages:
         self._overtaken: set[str] = set()
         self._bytes = 0
 
-    def __bool__(self) -> bool:
-        return bool(self.items)
-
     def add(self, item: IncomingMessage) -> bool:
         """Hold a message. Return False if there is no room."""
+        held = self.items.get(item.message.topic)
+        if held is not None and held.received_at > item.received_at:  # the older one has come back from the node
+            if item.answer is not None:
+                item.answer(0)
+            return True
         self.supersede(item.message.topic)
         if len(self.items) >= MOST_WAITING or self._bytes + item.size > MOST_WAITING_BYTES:
             return False

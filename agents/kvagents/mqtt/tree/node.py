@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from enum import Enum
 from typing import Any, Protocol
 
-from kvnode.client import Del, Put
+from kvnode.client import Del, KvError, Put
 from kvnode.core.path import Path
 
 
@@ -29,8 +29,18 @@ Then = Callable[[WriteResult, str], None]
 """Called once with the outcome and, for a refused write, the reason."""
 
 
-Post = Callable[[Path, Any, str, Callable[[object], None]], bool]
-"""Sends an event with its author if that is possible at once. The callback gets the reason for a refusal."""
+def ignore_result(outcome: WriteResult, why: str) -> None:
+    """Ignore the outcome: a failure shows up in the tree's updates and is retried."""
+
+
+class Posting(Protocol):
+    """Sends events that the node answers only if it refuses them."""
+
+    def post(self, path: Path, value: Any, author: str, refused: Callable[[KvError], None]) -> bool:
+        """Send an event if that is possible at once."""
+
+    def confirm(self, then: Callable[[], None]) -> None:
+        """Call `then` once the node has taken all that was posted, unless the connection ends first."""
 
 
 class LazyWrites(list[Put | Del]):

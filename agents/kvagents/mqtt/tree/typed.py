@@ -6,7 +6,7 @@ For each point and group, the retained topic ``$kv/PATH`` has its quality and th
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
@@ -23,7 +23,7 @@ from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
 from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.building.access.child_guard import RULE_STATES
-from kvnode.client import Change, Put, Refused
+from kvnode.client import Change, Del, Put, Refused
 from kvnode.client.points import group_writes
 from kvnode.core.path import Path
 from kvnode.data.text.scalars import plain_scalar
@@ -47,7 +47,7 @@ class TypedValues:
 
     def __init__(self, type_of_kind: Callable[[str], str | None], wall: Callable[[], datetime]) -> None:
         self._type_of_kind: Final = type_of_kind
-        self._wall: Final = wall
+        self.wall: Final = wall
         self._points: Final = Points()
         self._dependents: Final = Dependents(self._points)
         self._types: Final[dict[Path, str]] = {}
@@ -73,7 +73,7 @@ class TypedValues:
     def note(self, change: Change) -> None:
         """Apply a change below ``@``."""
         path, points = change.path, self._points
-        self._due.update(self._dependents.take(path, change.value, self._wall()))
+        self._due.update(self._dependents.take(path, change.value, self.wall()))
         if path[:2] == SOURCES:
             point = Path(path[2:])
             source = points.sources.get(point)
@@ -145,6 +145,10 @@ class TypedValues:
         if source is None or source.set is None:
             return [Put(point, self.value(point, payload))]
         return [Put(source.set, as_written(self._points.point(point), self._parsed(point, payload)))]
+
+    def is_command(self, path: Path, writes: Sequence[Put | Del]) -> bool:
+        """Return True if the writes for a message at `path` go to a device."""
+        return path in self._commanded or any(write.path != path for write in writes)
 
     def addressee(self, path: Path) -> Path:
         """Return the device or group above a last level ``set``, unless the path has a meaning of its own."""
@@ -220,23 +224,23 @@ class TypedValues:
         self._touch(path)
         source = self._points.sources.get(path)
         if source is not None and source.stale_after_s is not None and not change.deleted:
-            age = max((self._wall() - change.time).total_seconds(), 0.0)
+            age = max((self.wall() - change.time).total_seconds(), 0.0)
             expires = now + source.stale_after_s - age
         return Message(topic, payload_of(change.value), 1, True, b"", expires)
 
     def is_withheld(self, path: Path) -> bool:
         """Return True if a new subscriber must not get this value: it cannot be trusted, or it is an old press."""
         if path in self.groups:
-            _, verdict = self.groups.read(path, self._wall())
+            _, verdict = self.groups.read(path, self.wall())
             return verdict.quality not in _SHOWN
         if not self._points.is_rated(path):
             return False
-        verdict = self._points.judge(path, self._written.get(path), self._wall())
+        verdict = self._points.judge(path, self._written.get(path), self.wall())
         return verdict.quality not in _SHOWN or self._points.point(path).is_event
 
     def judge_all(self) -> None:
         """Have the next :meth:`news` look at all points, if time alone may have changed a quality."""
-        now = self._wall()
+        now = self.wall()
         points = self._points
         if (points.sources or points.computed) and not self._judged_at <= now < self._valid_until:
             self._due.update(points.sources, points.computed)
@@ -255,7 +259,7 @@ class TypedValues:
         if not due:
             return [], []
         self._due.clear()
-        now = self._wall()
+        now = self.wall()
         statuses = []
         for path, topic in _with_topics(due):
             before = self._qualities.pop(path, None)

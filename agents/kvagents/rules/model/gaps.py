@@ -13,7 +13,8 @@ counts from the last moment at which the old value was known to be true::
 A condition's result is as old as the newest change without which it would be another. The clock is such a change
 too. If no single change explains the result, it counts from the last time at which the rule knew the old one.
 
-A value or an event that a rule produces late passes that age on, through ``own_writes``.
+A value or an event that a rule produces late passes that age on, through ``own_writes``. A report that was held up
+names its delay in its author.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from kvagents.rules.model.running import UNKNOWN_AGE, Look, Running, SeenChange
 from kvagents.rules.parsing.rule import AUTHOR, TIME_NAMES, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SERVER_WAIT_S
+from kvnode.data.lateness import delay_of
 from kvnode.model.sources import Quality
 
 OLD_NEWS_FOR: Final = timedelta(minutes=10)
@@ -121,6 +123,7 @@ class Gaps:
         """Record that a value is no longer `old`, or that an event has occurred. Call it before :meth:`on_change`."""
         written_at = min(fact.time or now, now)
         reported_at = written_at - self._facts.own_writes.late_by(path, fact.value, written_at)
+        reported_at -= timedelta(seconds=delay_of(fact.author))
         earliest = reported_at
         if fact.at_rest is None and old is not None:
             earliest = min(reported_at, self._gap_before(path, before, fact, now))

@@ -1,0 +1,214 @@
+"""Sends live messages to the node as events, and keeps each until the node has confirmed it (R12).
+
+=============  ================================================  =========================================
+the node       a new message                                     the backlog
+=============  ================================================  =========================================
+answers        is sent, and acknowledged with the node's answer  is empty
+is stalled     is acknowledged, and joins the backlog            is sent once the node has answered
+is away        the same                                          gets the unconfirmed messages
+has returned   is sent, behind the backlog of its topic          is sent after :data:`RETURN_S`
+=============  ================================================  =========================================
+
+The node takes events in order, so an answer confirms all earlier ones too. Messages with QoS 0 are *posted*: they get
+no answer of their own, and are confirmed together once a second.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Iterable
+from functools import partial
+from typing import Any, Final
+
+from kvagents.mqtt.codec import Reason
+from kvnode.client import KvError, Unavailable
+from kvnode.core.path import Path
+from kvnode.data.lateness import PROMPT_S, delayed, repeated
+
+from .admission import Admission
+from .authors import event_marks
+from .backlog import Backlog, LiveMessage
+from .held import IncomingMessage
+from .losses import Losses
+from .node import Node, Posting, WriteResult
+from .state import BrokerState
+
+STALL_S: Final = 2.0
+"""A node that owes an answer for this long is stalled."""
+RETURN_S: Final = 6.0
+"""The time in which a node's other clients and its peers reconnect. They would miss the events that are sent sooner."""
+MAX_POSTED: Final = 1_000
+"""With this many unconfirmed messages, the next one asks for an answer."""
+MAX_POSTED_BYTES: Final = 1 << 20
+
+
+class LiveOutbox:
+    """The live messages that the node has not confirmed. Each is either on its way, or in the backlog."""
+
+    def __init__(self, state: BrokerState, admission: Admission) -> None:
+        self._state: Final = state
+        self._admission: Final = admission
+        self.posting: Posting | None = None
+        """A cheaper way to send an event that no client waits for."""
+        self.backlog: Final = Backlog()
+        self.losses: Final = Losses(state, admission.problem)
+        self._on_the_way: deque[LiveMessage] = deque()
+        """In the order of sending. Each connection has its own queue, by which late answers are recognised."""
+        self.in_flight = 0
+        """The number of messages on their way. It is 0 while the node is stalled, so that no publisher waits."""
+        self.in_flight_bytes = 0
+        self._received_count = 0
+        self._sent_count = 0
+        self._is_stalled = False
+        self._silent_since = math.inf
+        """The first tick at which the node has owed an answer, and since which it has given none."""
+        self._hand_on_at = -math.inf
+
+    def send(self, item: IncomingMessage, path: Path, value: Any, size: int) -> None:
+        """Send a message, or keep it until the node is back."""
+        self._received_count += 1
+        message = LiveMessage(item, path, value, size, self._received_count)
+        node = self._state.node
+        if node is None or self._is_stalled:
+            self._keep([message])
+            return
+        if item.message.topic in self.backlog.topics:
+            self.hand_on(item.message.topic)
+        self._transmit(node, message)
+
+    def hand_on(self, topic: str) -> None:
+        """Send the backlog of a topic now, so that a newer message does not overtake it."""
+        assert self._state.node is not None
+        for message in self.backlog.pop_topic(topic):
+            self._transmit(self._state.node, message)
+
+    def _transmit(self, node: Node, message: LiveMessage) -> None:
+        item = message.item
+        author = self._admission.author(item.user) + event_marks(item.message)
+        delay_s = self._state.broker.now - item.received_at
+        if message.may_have_arrived:
+            author = repeated(author, delay_s)
+        elif delay_s >= PROMPT_S:
+            author = delayed(author, delay_s)
+        self._sent_count += 1
+        message.sent_as = self._sent_count
+        self._on_the_way.append(message)
+        if not self._is_stalled:
+            self.in_flight += 1
+            self.in_flight_bytes += message.size
+        may_post = item.answer is None and self.in_flight < MAX_POSTED and self.in_flight_bytes < MAX_POSTED_BYTES
+        if may_post and self.posting is not None:
+            message.is_posted = self.posting.post(message.path, message.value, author, partial(self._on_refusal, item))
+        if not message.is_posted:
+            node.send(message.path, message.value, author, partial(self._on_answer, self._on_the_way, message))
+
+    # -- answers -----------------------------------------------------------------------------------------------
+
+    def _on_answer(self, queue: deque[LiveMessage], message: LiveMessage, outcome: WriteResult, why: str) -> None:
+        if queue is not self._on_the_way:
+            return
+        if outcome is WriteResult.LOST:
+            self._take_back()
+            return
+        if outcome is WriteResult.REFUSED:
+            item = message.item._replace(answer=None) if message.is_acknowledged else message.item
+            message.is_acknowledged = True
+            self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, why)
+        self._note_sign_of_life()
+        while queue and queue[0].sent_as <= message.sent_as:
+            self._confirm_oldest()
+
+    def _on_refusal(self, item: IncomingMessage, error: KvError) -> None:
+        if isinstance(error, Unavailable):  # the node is stopping
+            self._take_back()
+        else:
+            self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, str(error))
+
+    def _on_posts_taken(self, queue: deque[LiveMessage], count: int) -> None:
+        """Confirm the posted messages among the first `count` that were sent. The others get their own answers."""
+        if queue is self._on_the_way:
+            self._note_sign_of_life()
+            while queue and queue[0].is_posted and queue[0].sent_as <= count:
+                self._confirm_oldest()
+
+    def _note_sign_of_life(self) -> None:
+        self._silent_since = math.inf
+        if self._is_stalled:
+            self._is_stalled = False
+            self.in_flight = len(self._on_the_way)
+            self.in_flight_bytes = sum(message.size for message in self._on_the_way)
+
+    def _confirm_oldest(self) -> None:
+        message = self._on_the_way.popleft()
+        self.in_flight -= 1
+        self.in_flight_bytes -= message.size
+        _acknowledge(message)
+
+    # -- outages -----------------------------------------------------------------------------------------------
+
+    def node_connected(self, now: float) -> None:
+        """Handle a new connection to the node."""
+        self._is_stalled = False
+        self._hand_on_at = now + RETURN_S
+
+    def node_lost(self) -> None:
+        """Handle the loss of the node."""
+        self._take_back()
+
+    def _take_back(self) -> None:
+        """Put the messages that are on their way in front of the backlog, and keep new ones until the next tick."""
+        unconfirmed = self._on_the_way
+        self._on_the_way = deque()
+        self._stall(())
+        self._silent_since = math.inf
+        for message in unconfirmed:
+            message.may_have_arrived = True
+            message.is_posted = False
+        self._keep([*unconfirmed, *self.backlog.pop_all()])
+
+    def _stall(self, unconfirmed: Iterable[LiveMessage]) -> None:
+        self._is_stalled = True
+        self.in_flight = 0
+        self.in_flight_bytes = 0
+        for message in unconfirmed:
+            _acknowledge(message)
+
+    def _keep(self, messages: Iterable[LiveMessage]) -> None:
+        for message in messages:
+            _acknowledge(message)
+            for dropped in self.backlog.add(message):
+                self.losses.note(dropped.item.message.topic, dropped.item.received_at)
+
+    def endangered_topics(self) -> set[str]:
+        """Return the topics at which a loss would go unrecorded if the broker ended now."""
+        topics = {*self.backlog.topics, *self.losses.unrecorded, *self._state.held.items}
+        if self._is_stalled:
+            topics.update(message.item.message.topic for message in self._on_the_way)
+        return topics
+
+    def tick(self, now: float) -> None:
+        """Notice a stall, have posted messages confirmed, and hand on the backlog when it is time."""
+        node = self._state.node
+        if node is None:
+            return
+        if not self._on_the_way:
+            self._is_stalled = False
+        elif self._silent_since == math.inf:
+            self._silent_since = now
+            if self.posting is not None:
+                self.posting.confirm(partial(self._on_posts_taken, self._on_the_way, self._sent_count))
+        elif not self._is_stalled and now - self._silent_since >= STALL_S:
+            self._stall(self._on_the_way)
+        if self._is_stalled:
+            return
+        self.losses.write(node, now)
+        if now >= self._hand_on_at:
+            for message in self.backlog.pop_all():
+                self._transmit(node, message)
+
+
+def _acknowledge(message: LiveMessage) -> None:
+    if not message.is_acknowledged and message.item.answer is not None:
+        message.item.answer(0)
+    message.is_acknowledged = True

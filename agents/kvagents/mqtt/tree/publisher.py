@@ -1,0 +1,220 @@
+"""Takes the messages that clients publish: live ones go to the outbox (R1), and retained ones to the tree (R2, R5)."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any, Final
+
+from kvagents.mqtt.codec import Reason
+from kvagents.mqtt.session import Answer, Connection, Message
+from kvnode.client import Del, Put
+from kvnode.core.path import Path
+from kvnode.data.lateness import TOO_LATE_S, delayed
+
+from .admission import Admission, Denied
+from .authors import deletion_marks
+from .held import IncomingMessage
+from .lanes import Sent
+from .large import LARGEST_VALUE, PARTS
+from .node import LazyWrites, WriteResult, ignore_result
+from .outbox import LiveOutbox
+from .paths import EXACT, TYPED, path_of
+from .presence import Present
+from .records import event_value
+from .state import BrokerState
+from .wills import Wills
+
+
+class Publisher:
+    """The way from a client's message to the node."""
+
+    def __init__(self, state: BrokerState, admission: Admission, outbox: LiveOutbox) -> None:
+        self._state: Final = state
+        self._view: Final = state.view
+        self._lanes: Final = state.lanes
+        self._held: Final = state.held
+        self._admission: Final = admission
+        self._outbox: Final = outbox
+        self.wills: Final = Wills(
+            state.presence, state.view, state.lanes, publish=self._publish_will, problem=admission.problem
+        )
+        self._write_count = 0
+        self.in_flight = 0
+        """The number of retained messages that the node has yet to answer."""
+        self.in_flight_bytes = 0
+
+    def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
+        """See :class:`~kvagents.mqtt.session.Upstream`."""
+        presence = self._state.presence
+        if message.topic in presence.orphans or message.topic in self._held.items:
+            self._publish_older(message, connection.user)
+        present = presence.clients.get(message.source)
+        self._route(IncomingMessage(message, connection.user, present, answer, self._state.broker.now))
+
+    def _publish_will(self, will: Message) -> None:
+        self._route(IncomingMessage(will, "", None, None, self._state.broker.now))
+
+    def _publish_older(self, message: Message, user: str) -> None:
+        """Publish the old wills (R7) and the sender's own held message (R5), which a message must not overtake."""
+        state = self._state
+        topic = message.topic
+        if state.node is None or not state.is_caught_up:
+            return
+        if not state.broker.may(user, message.source, topic, write=True):
+            return
+        self.wills.ahead_of_message(state.node, topic)
+        held = self._held.items.get(topic)
+        if held is not None and not message.retain and held.present is state.presence.clients.get(message.source):
+            self._route(self._held.remove(topic))
+
+    def _route(self, item: IncomingMessage) -> None:
+        """Handle a message, or queue it until its turn."""
+        message = item.message
+        topic = message.topic
+        is_typed = topic.startswith(TYPED)
+        demand = self._state.demand
+        if is_typed and not demand.has_values:
+            demand.use(topic.partition("/")[0], can_wait=self._state.node is not None)
+            if demand.is_awaited:
+                demand.waiting.append(partial(self._route, item))
+                return
+        is_live = not (message.retain or is_typed)
+        if self._lanes.is_blocked(topic, partial(self._route, item), live=is_live, size=item.size):
+            return
+        refused_topics = self._admission.refused_topics
+        was_refused = refused_topics.get(message.source) == topic
+        if was_refused:
+            del refused_topics[message.source]
+        try:
+            self._accept(item, path_of(topic), is_typed=is_typed)
+        except (Denied, ValueError) as error:
+            self._admission.refuse_for(item, error)
+        if was_refused and message.source not in refused_topics:
+            self._admission.mended(message.source)
+
+    def _accept(self, item: IncomingMessage, path: Path, *, is_typed: bool) -> None:
+        """Send or write a message. Raises Denied or ValueError."""
+        message = item.message
+        typed = self._view.typed
+        is_will = item.present is None
+        if not is_will and not self._state.broker.may(item.user, message.source, message.topic, write=True):
+            raise Denied(f"{item.user or 'this client'} may not write there")
+        if not message.payload and message.retain and typed.is_foreign(path):
+            why = f"{path} was kept, because it is not an MQTT message"
+            self._admission.problem(message.source, "not_cleared", why)
+            if item.answer is not None:
+                item.answer(0)
+        elif is_typed and typed.is_event(path):
+            value = typed.value(path, message.payload)
+            self._admission.check_rights(item, [Put(path, value)])
+            self._send_live(item, path, value)
+        elif is_typed or message.retain:
+            self._retain(item, path)
+        else:
+            self._send_live(item, path, event_value(message))
+
+    def _send_live(self, item: IncomingMessage, path: Path, value: Any) -> None:
+        """Deliver a live message locally, then send it as an event (R1)."""
+        state = self._state
+        topic = item.message.topic
+        if topic in self._held.items:
+            state.deliver_held(topic)
+        if not state.is_caught_up:
+            self._view.downtime.overtake(topic)
+        state.broker.deliver(item.message)
+        size = item.size
+        if size <= LARGEST_VALUE:
+            self._outbox.send(item, path, value, size)
+            return
+        why = f"a message to {topic[:200]} reached only this host: it exceeds 1 MiB, and is not retained"
+        self._admission.problem(item.message.source, "too_large", why)
+        if item.answer is not None:
+            item.answer(0)
+
+    # -- retained messages (R2) --------------------------------------------------------------------------------
+
+    def _retain(self, item: IncomingMessage, path: Path) -> None:
+        """Write a retained message, or hold it while the node is unreachable."""
+        message = item.message
+        if self._state.node is None:
+            if message.topic.startswith(TYPED):
+                self._admission.check_rights(item, self._view.writes(message, path))
+            self._hold(item)
+        elif message.payload or not self._view.clears_nothing(message, self._lanes.last_sent(message.topic)):
+            self._write(item, path, [])
+        elif not self._lanes.is_blocked(message.topic, partial(self._route, item), live=True):
+            if message.topic.startswith(TYPED):
+                self._admission.check_rights(item, [Del(path)])
+            self._held.supersede(message.topic)
+            self._send_live(item, path, event_value(message))
+
+    def _write(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
+        """Write a message to the tree. Raises Denied or ValueError."""
+        node = self._state.node
+        assert node is not None
+        message = item.message
+        delay_s = self._state.broker.now - item.received_at
+        self._write_count += 1
+        name = f"{self._state.run}-{self._write_count}"
+        writes = self._view.writes(message, path, name, after=self._lanes.last_sent(message.topic))
+        if message.topic.startswith(TYPED):
+            self._admission.check_rights(item, writes)
+            if delay_s >= TOO_LATE_S and self._view.typed.is_command(path, writes):
+                why = f"it is a command, and has waited {delay_s:.0f} s for the node"
+                self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, why)
+                return
+        self._held.supersede(message.topic)
+        if message.topic in self._outbox.backlog.topics:
+            self._outbox.hand_on(message.topic)
+        while len(writes) > 1 and writes[0].path[:3] == PARTS:  # together they may exceed the size of a request
+            node.write([writes.pop(0)], EXACT, ignore_result)
+        last = writes[-1]
+        source = message.source if last.path == path else ""  # the answer to a command is not the sender's own
+        sent = self._lanes.sent(message, last, source)
+        sent.served = item.served
+        author = delayed(self._admission.author(item.user), delay_s)
+        if not message.payload:
+            author += deletion_marks(message)
+        self.in_flight += 1
+        self.in_flight_bytes += item.size
+        is_lazy = not guard and len(writes) == 1 and self._view.is_reading(message)
+        node.write(LazyWrites(writes) if is_lazy else guard + writes, author, partial(self._on_written, item, sent))
+
+    def _on_written(self, item: IncomingMessage, sent: Sent, outcome: WriteResult, why: str) -> None:
+        self.in_flight -= 1
+        self.in_flight_bytes -= item.size
+        if outcome is WriteResult.LOST:
+            self._hold(item)
+        elif outcome is WriteResult.REFUSED:
+            self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, why)
+        elif outcome is WriteResult.DONE and item.answer is not None:
+            item.answer(0)
+        self._lanes.answered(sent, outcome)
+
+    # -- while the node is unreachable (R5) --------------------------------------------------------------------
+
+    def _hold(self, item: IncomingMessage) -> None:
+        if not self._held.add(item):
+            self._outbox.losses.note(item.message.topic, item.received_at)
+            self._admission.refuse(item, Reason.QUOTA_EXCEEDED, "too many messages are waiting for the node")
+
+    def write_held(self) -> None:
+        """Write held messages, unless their client has since been elsewhere and may have sent newer ones."""
+        for item, is_overtaken in self._held.release():
+            guard = self._guard(item.message.source, item.present, is_overtaken)
+            if guard is None:
+                continue
+            try:
+                self._write(item, path_of(item.message.topic), guard)
+            except (Denied, ValueError) as error:
+                self._admission.refuse_for(item, error)
+
+    def _guard(self, client: str, present: Present | None, is_overtaken: bool) -> list[Put | Del] | None:
+        """Return a guard that fails a write if the client connects elsewhere, or None if it already has."""
+        if present is None or not present.has_entry:
+            return []
+        presence = self._state.presence
+        entry = presence.entries.get(client)
+        if entry is None or entry.connection != present.number:
+            return None if is_overtaken or presence.is_elsewhere(client) else []
+        return [Put(entry.change.path, entry.change.value, entry.change.dots, if_changed=True)]

@@ -1,0 +1,44 @@
+"""The marks by which an event or a write says that it has been held up. Pure.
+
+Lateness is a reason not to move a device, but never to drop a fact. So a report that has waited for a node is passed
+on, with its delay in the author: ``mqtt/porch [late 12.3 s]``. Nodes of all releases carry that along unchanged.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import Final
+
+PROMPT_S: Final = 1.0
+"""A shorter delay is not marked."""
+TOO_LATE_S: Final = 60.0
+"""An event that was held up this long still counts as a reading, but must not act."""
+LATE: Final = " [late "
+AGAIN: Final = " [again]"
+"""Marks an event that is sent again, although it may have arrived. It must not act a second time."""
+_DELAY: Final = re.compile(r" \[late (\d{1,10}\.\d) s\]")
+
+
+def delay_of(author: str) -> float:
+    """Return the seconds for which an author's event or write has been held up."""
+    match = _DELAY.search(author) if LATE in author else None
+    return float(match[1]) if match else 0.0
+
+
+def delayed(author: str, delay_s: float) -> str:
+    """Add a delay to the one that an author names. It is rounded down, so a report never seems older than it is."""
+    if delay_s < PROMPT_S:
+        return author
+    total_s = math.floor((delay_of(author) + delay_s) * 10) / 10
+    return f"{_DELAY.sub('', author)}{LATE}{total_s:.1f} s]"
+
+
+def repeated(author: str, delay_s: float) -> str:
+    """Like :func:`delayed`, for an event that may have arrived before. It always names a delay."""
+    return delayed(author + AGAIN, max(delay_s, PROMPT_S))
+
+
+def may_act(author: str) -> bool:
+    """Return False for an event that is only good as a reading."""
+    return AGAIN not in author and delay_of(author) < TOO_LATE_S
