@@ -183,6 +183,7 @@ REVIEWED = {
     ("Watch", "had_peers"): "harmless: no standing comes, so the watch follows the node as before",
     ("Batch", "deadline_ms"): "harmless: a late write is applied, as before",
     ("SendEvent", "deadline_ms"): "harmless: a late event is sent, as before",
+    ("SendEvent", "sent_ms"): "harmless: an event that a stalled node reads late is not marked, as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",
     ("Watch", "keys"): "harmless: values come that nobody asked for",
 }

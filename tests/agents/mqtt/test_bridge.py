@@ -37,9 +37,10 @@ from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.authors import event_marks, qos_of
 from kvnode.client import Change, EventItem, Uptodate
-from kvnode.client.errors import error
+from kvnode.client.errors import error, unavailable
 from kvnode.codec.peer import MAX_FRAME_BYTES
 from kvnode.core.path import Path
+from kvnode.data.lateness import delay_of, may_act
 from kvnode.transport.base import Connection, running
 from kvnode.transport.stream import StreamConnection
 
@@ -303,6 +304,23 @@ async def test_many_retained_messages_are_written_within_the_nodes_limits(
     link.kv.batch.side_effect = batch
     assert not await failure_of(bridge)
     assert len(written) == count
+
+
+@pytest.mark.parametrize(("outcome", "acts"), [("not_done", True), ("unknown", False)])
+async def test_live_messages_wait_for_the_node_and_name_their_delay(remote: Remote, outcome: str, acts: bool) -> None:
+    bridge, link = bridge_with(topics="# in 1")
+    link.kv.send.side_effect = [*[unavailable("no node", outcome)] * 3, None, None, None]
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(failure_of, bridge)
+        for payload, pause_s in ((b"wet", 10), (b"dry", 1), (b"prompt", 10)):
+            await anyio.sleep(pause_s)
+            remote.say(Publish("leak", payload, 1, packet_id=1))
+    sent = [(call.args[1], call.kwargs["author"]) for call in link.kv.send.call_args_list[3:]]
+    assert [(value, round(delay_of(author)), may_act(author)) for value, author in sent] == [
+        ("wet", 3, acts),
+        ("dry", 3, True),
+        ("prompt", 0, True),
+    ]
 
 
 async def test_a_live_message_keeps_its_qos_in_both_directions(remote: Remote) -> None:

@@ -18,6 +18,8 @@ from kvagents.mqtt.io.unsent_file import NAME, UnsentFile
 from kvagents.mqtt.report_times import MAY_BE_LOST
 from kvagents.mqtt.tree import backlog, losses
 from kvagents.rules.agent import Rules
+from kvnode.client import FollowStream
+from kvnode.codec.client_messages import EventRows
 from kvnode.data.clock import Clock, running_on
 from tests.agents.mqtt.peer import Peer
 from tests.agents.mqtt.test_lifecycle import entries_for
@@ -250,6 +252,17 @@ async def test_a_value_whose_report_is_lost_is_unknown_until_the_next(
             assert await verdict(tree, leak) == "fresh"
         async with running(Mqtt(), tree, wait_s=SETTLED_S):
             assert await verdict(tree, leak) == "fresh"
+
+
+async def test_a_value_is_unknown_when_the_node_has_dropped_events_for_a_slow_agent() -> None:
+    tree = VirtualNode(VALUES)
+    async with running(Mqtt(), tree) as agent:
+        await tree.send("mqtt.cellar.leak", "false")
+        await anyio.sleep(SETTLED_S)
+        (stream,) = [one for one in agent._kv._session._streams.values() if isinstance(one, FollowStream)]
+        stream.feed(EventRows(0, (), lost=1), 0)
+        await anyio.sleep(1)
+        assert await verdict(tree, "home.leak") == f"unknown: {MAY_BE_LOST}"
 
 
 async def test_a_broker_that_stops_with_a_backlog_reports_the_loss_at_its_next_start(tmp_path: FilePath) -> None:

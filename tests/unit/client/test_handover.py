@@ -10,6 +10,8 @@ import anyio
 import pytest
 
 from kvnode.client import Client, EventItem, FollowStream, connect
+from kvnode.data.lateness import may_act
+from kvnode.node.clients.session import ClientSession
 from kvnode.testing.inprocess import WAIT_S, running_node
 from kvnode.testing.served import FAST, ServedNode
 from kvnode.transport.memory import MemoryTransport
@@ -52,6 +54,17 @@ async def test_after_the_first_event_of_a_path_each_is_handed_over_and_still_rea
         assert [await is_handed(sender, near, "home.a") for _ in range(2)] == [False, False]
         assert not await is_handed(sender, near, "mqtt.b")
         assert await read(far, 4) == [("event", "mqtt.a", "x")] * 3 + [("event", "mqtt.b", "x")]
+
+
+async def test_a_mark_that_the_node_has_added_is_not_copied_to_later_events(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with neighbours() as (sender, _, near, _):
+        with monkeypatch.context() as stall:
+            stall.setattr(sender._session, "options", replace(HANDING, dates_events=True))
+            stall.setattr(ClientSession, "_clock_ms", lambda self: 100_000)
+            await sender.send("mqtt.a", "x")
+        (event,) = await near.take()
+        assert not may_act(event.author)
+        assert [await is_handed(sender, near) for _ in range(2)] == [False, True]
 
 
 async def test_an_event_overtakes_neither_a_write_nor_another_event() -> None:

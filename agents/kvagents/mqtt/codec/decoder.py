@@ -88,7 +88,8 @@ class Decoder:
                     break
             stop = body + size
             if stop - at > self.max_packet:
-                raise Malformed(f"a packet of {stop - at} bytes is too large", Reason.PACKET_TOO_LARGE)
+                why = f"a packet of {stop - at} bytes exceeds the limit of {self.max_packet}"
+                raise Malformed(why, Reason.PACKET_TOO_LARGE)
             if stop > end:
                 self._need = stop - at
                 break

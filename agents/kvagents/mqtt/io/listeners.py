@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -11,15 +11,19 @@ import anyio
 from anyio import to_thread
 
 from kvagents.framework import CannotServe
+from kvagents.mqtt.codec import Reason
+from kvagents.mqtt.session.drop import Drop
 from kvnode.data.system.extras import install_command
 from kvnode.model.dialling import host_in
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection, Listener, ListenFailed
+from kvnode.transport.base import MAX_CONNECTIONS, Connection, ConnectionClosed, Handler, Listener, ListenFailed
+from kvnode.transport.connection import CLOSED_BY_PEER
 from kvnode.transport.tcp import TcpTransport
 from kvnode.transport.tls import TlsCodec, TlsListener
 
 RENEWED_S: Final = 60.0
 """Interval between reloads of the certificate, which pick up renewals."""
+WEBSOCKET_CLOSED: Final = "the WebSocket was closed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +73,57 @@ class Certificate:
             raise CannotServe(f"{where}: {_plain(error)}") from None
 
 
-async def listen(places: Sequence[ListenAddress], context: ssl.SSLContext | None, *, any_page: bool) -> list[Listener]:
+class HandshakeWatch:
+    """A listener that reports the connections whose TLS or WebSocket handshake fails. It goes below those layers."""
+
+    def __init__(self, inner: Listener, on_dropped: Callable[[Drop], None]) -> None:
+        self._inner: Final = inner
+        self._on_dropped: Final = on_dropped
+
+    @property
+    def address(self) -> Address:
+        """The listening address."""
+        return self._inner.address
+
+    async def serve(self, handler: Handler, *, max_connections: int = MAX_CONNECTIONS) -> None:
+        """Run `handler` for each connection. After a handshake, it ends the connection itself, and does not raise."""
+
+        async def watch(connection: Connection) -> None:
+            try:
+                await handler(connection)
+            except ConnectionClosed as error:
+                if not is_ended_by_client(str(error)):
+                    self._on_dropped(Drop("", connection.peer, Reason.PROTOCOL_ERROR, str(error)))
+                return
+            if not connection.why:
+                self._on_dropped(Drop("", connection.peer, Reason.MAXIMUM_CONNECT_TIME, "the handshake timed out"))
+
+        await self._inner.serve(watch, max_connections=max_connections)
+
+    async def aclose(self) -> None:
+        """Stop listening."""
+        await self._inner.aclose()
+
+
+def is_ended_by_client(why: str) -> bool:
+    """Return True if a socket has closed for a reason that lies with the client or the network."""
+    return why in (CLOSED_BY_PEER, WEBSOCKET_CLOSED) or why.startswith("broken")
+
+
+async def listen(
+    places: Sequence[ListenAddress],
+    context: ssl.SSLContext | None,
+    *,
+    any_page: bool,
+    on_dropped: Callable[[Drop], None],
+) -> list[Listener]:
     """Open a listener for each place. Raises CannotServe."""
     listeners: list[Listener] = []
     try:
         for place in places:
             listener: Listener = await TcpTransport().listen(place.address)
+            if place.tls or place.websocket:
+                listener = HandshakeWatch(listener, on_dropped)
             if place.tls:
                 assert context is not None
                 listener = TlsListener(listener, context)

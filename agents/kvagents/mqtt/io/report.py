@@ -17,6 +17,7 @@ from kvagents.framework import STATUS_EVERY_S, Failed, Follower, Questions, Repo
 from kvagents.framework.running.server import first_node, load_reporter
 from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.session import Broker, Connection, Session
+from kvagents.mqtt.session.drop import Drop
 from kvnode.client import Client, KvError
 from kvnode.client.identity import Identity
 from kvnode.client.points import visible
@@ -27,6 +28,7 @@ from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import ADDRESS, CALLERS, NODES, host_in, hosts_by_address
 
+from .drops import Drops
 from .origins import Origins, callers, container_networks
 from .refusals import Refusals
 
@@ -45,6 +47,9 @@ NAMELESS: Final = "nameless"
 """Clients without an id of their own share a record."""
 UNEXPECTED_TLS: Final = "unexpected_tls"
 LOGIN_REFUSED: Final = "login_refused"
+CLIENT_DROPPED: Final = "client_dropped"
+MAX_DROPPED_CLIENTS: Final = 20
+"""This many dropped clients get an error of their own. The others share one."""
 MAX_REPORTED: Final = 10_000
 SETTLE_S: Final = 2.0
 """Clients that come and go within this time change the status once."""
@@ -63,6 +68,7 @@ class BrokerReporter:
         self._reporter: Reporter | None = None
         self._reported: dict[tuple[str, str], float] = {}
         self._tls_host: str | None = None
+        self._drops: Final = Drops()
         self.refusals: Final = Refusals()
         self._login_error: str | None = ""
         """The message last recorded for them. At the start, one of an earlier run may be open."""
@@ -93,6 +99,21 @@ class BrokerReporter:
         advice = "turn TLS off in the client, or give it a port of tls-listen"
         message = f"a client at {self._tls_host} uses TLS on a port without it: {advice}"
         self.problem(UNEXPECTED_TLS, UNEXPECTED_TLS, message, Severity.WARNING)
+
+    def dropped(self, drop: Drop) -> None:
+        """Log a dropped client, and open an error if that repeats. Anyone can claim an id, so strangers share one."""
+        verdict = self._drops.judge(drop, SYSTEM.steady())
+        if verdict.line:
+            log.info("%s", verdict.line)
+        if verdict.error:
+            has_own_record = drop.was_admitted and self._has_room_for(drop.client)
+            self.problem(drop.client if has_own_record else CLIENT_DROPPED, CLIENT_DROPPED, verdict.error)
+
+    def _has_room_for(self, client: str) -> bool:
+        if self._reporter is None:
+            return False
+        named = [record.path[-1] for record in self._reporter.book.open() if record.code == CLIENT_DROPPED]
+        return _name_of(client) in named or len(named) < MAX_DROPPED_CLIENTS
 
     def admitted(self, peer: str) -> None:
         """Close the warning about TLS when that client has got in."""

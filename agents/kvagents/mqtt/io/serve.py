@@ -102,6 +102,7 @@ class Parts:
         self.server.on_secret_changed = self.report.refusals.secret_changed
         upstream.admission.mended = self.report.mended
         self.broker.on_unexpected_tls = self.report.unexpected_tls
+        self.broker.on_dropped = self.report.dropped
         self.broker.on_admitted = self.report.admitted
 
     def cluster_users(self, own: OwnLogins, *, now: bool) -> ClusterUsers:
@@ -151,7 +152,9 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
     )
     has_passwords = (options.cluster_users or options.users is not None) and not options.anonymous
     async with AsyncExitStack() as stack:
-        listeners = await listen(options.places, context, any_page=has_passwords)
+        listeners = await listen(
+            options.places, context, any_page=has_passwords, on_dropped=lambda drop: parts.report.dropped(drop)
+        )
         for listener in listeners:
             stack.push_async_callback(_shielded, listener.aclose)
         identity = await _identity(options.data)

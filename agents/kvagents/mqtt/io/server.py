@@ -20,7 +20,7 @@ from kvnode.transport.base import Connection as Wire
 from kvnode.transport.base import ConnectionClosed, Listener
 from kvnode.transport.connection import CLOSED_BY_PEER
 
-from .listeners import certified_name, is_overheard
+from .listeners import certified_name, is_ended_by_client, is_overheard
 
 log: Final = logging.getLogger(__name__)
 
@@ -174,6 +174,8 @@ class Server:
                 self.flush()
         except ConnectionClosed as end:
             self.broker.now = self._clock()
+            if not connection.over and not is_ended_by_client(str(end)):
+                connection.report_drop(Reason.UNSPECIFIED_ERROR, str(end))
             connection.lost(str(end), self.broker.now, is_closed_by_client=str(end) == CLOSED_BY_PEER)
         finally:
             self.flush()

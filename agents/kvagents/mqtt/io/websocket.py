@@ -23,6 +23,8 @@ from kvnode.transport.address import Address
 from kvnode.transport.base import MAX_CONNECTIONS, Handler, Listener
 from kvnode.transport.connection import Codec, Connection, ConnectionClosed
 
+from .listeners import WEBSOCKET_CLOSED
+
 SUBPROTOCOL: Final = "mqtt"
 REQUEST_BYTES: Final = 16_384
 HANDSHAKE_S: Final = 10.0
@@ -56,7 +58,7 @@ class WebSocketCodec(Codec):
                 elif isinstance(event, Ping):
                     self._pong = self._socket.send(event.response())
                 elif isinstance(event, CloseConnection):
-                    raise OSError("the WebSocket was closed")
+                    raise OSError(WEBSOCKET_CLOSED)
                 elif isinstance(event, TextMessage):
                     raise OSError("text on a WebSocket")
         except ProtocolError as error:

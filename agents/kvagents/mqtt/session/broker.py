@@ -11,6 +11,7 @@ from kvagents.mqtt.codec.properties import property_bytes
 from kvagents.mqtt.codec.reasons import FAILURES
 
 from .connection import Connection
+from .drop import Drop
 from .limits import NEVER, Limits
 from .message import Message
 from .replay import DueSubscription
@@ -91,6 +92,8 @@ class Broker:
         """Called for a will or a subscription for which a client lacks the right."""
         self.on_unexpected_tls: Callable[[str], None] = lambda peer: None
         """Called for a client that begins a TLS handshake at a port without TLS."""
+        self.on_dropped: Callable[[Drop], None] = lambda drop: None
+        """Called for each connection that the broker ends or refuses."""
         self.on_admitted: Callable[[str], None] = lambda peer: None
         self._in_replay: Final[set[Connection]] = set()
         """Connections whose replay has not finished, including those that are not ready for more."""
@@ -122,7 +125,7 @@ class Broker:
         self.now = now
         if self.upstream.was_stopped(now):
             for connection in list(self.connections):
-                connection.end("the broker was suspended for too long", will=True)
+                connection.drop(Reason.SERVER_UNAVAILABLE, "the broker was suspended for too long", will=True)
 
     def tick(self, now: float) -> None:
         """Discard expired state. Call about once a second."""
@@ -148,7 +151,8 @@ class Broker:
             self._end_session(session)
             session = None
         if session is not None and session.connection is not None:
-            session.connection.fail(Reason.SESSION_TAKEN_OVER, f"the client connected again from {connection.peer}")
+            why = f"a connection from {connection.peer} has the same client id"
+            session.connection.fail(Reason.SESSION_TAKEN_OVER, why)
             session = self.sessions.get(client_id)
         if session is not None and packet.clean_start:
             self._end_session(session)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, Protocol
 
 from kvagents.mqtt.codec import (
@@ -13,6 +14,7 @@ from kvagents.mqtt.codec import (
     encode,
 )
 
+from .drop import Drop
 from .limits import Limits
 from .message import Message
 from .replay import Replay
@@ -28,6 +30,7 @@ class Owner(Protocol):
     """The part of :class:`~.broker.Broker` that a connection calls."""
 
     replaying: dict[Connection, None]
+    on_dropped: Callable[[Drop], None]
 
     @property
     def limits(self) -> Limits:
@@ -58,6 +61,10 @@ class Connection:
         """True while the client is behind with reading. The driver clears it with :meth:`drained`."""
         self.over = ""
         """The reason why the connection ended; empty while it is open."""
+        self.claimed_id = ""
+        """The client id in its CONNECT, even if that was refused."""
+        self.is_fault_reported = False
+        """True if the reason for which it is about to be dropped has an error of its own."""
         self.login: Connect | None = None
         """A CONNECT that awaits authentication."""
         self.connect: Connect | None = None
@@ -81,7 +88,18 @@ class Connection:
                 self._send(Connack(False, reason))
         elif self.level == 5:
             self._send(Disconnect(reason))
-        self.end(f"{reason.text}: {why}" if why else reason.text, will=will)
+        self.drop(reason, f"{reason.text}: {why}" if why else reason.text, will=will)
+
+    def drop(self, reason: Reason, why: str, *, will: bool) -> None:
+        """End the connection without a word to the client, and report that."""
+        if not self.over:
+            self.report_drop(reason, why)
+            self.end(why, will)
+
+    def report_drop(self, reason: Reason, why: str) -> None:
+        """Report that the broker, and not the client, is ending the connection."""
+        was_admitted = self.connect is not None
+        self._owner.on_dropped(Drop(self.claimed_id, self.peer, reason, why, was_admitted, self.is_fault_reported))
 
     def end(self, why: str, will: bool) -> None:
         """End the connection. Data in `out` may still be sent."""
@@ -103,9 +121,9 @@ class Connection:
         """End the connection if the client has been silent for too long."""
         if self.connect is None:
             if self.login is None and now - self.since > self._owner.limits.connect_s:
-                self.end("timed out waiting for CONNECT", will=False)
+                self.drop(Reason.MAXIMUM_CONNECT_TIME, "timed out waiting for CONNECT", will=False)
         elif self.keep_alive_s and now - max(self.heard, self.unread_until) > self.keep_alive_s * GRACE:
-            self.fail(Reason.KEEP_ALIVE_TIMEOUT, "")
+            self.fail(Reason.KEEP_ALIVE_TIMEOUT, f"nothing was heard for {self.keep_alive_s * GRACE:g} s")
 
     # -- messages to the client --------------------------------------------------------------------------------
 

@@ -66,6 +66,7 @@ class ClientProtocol(Connection):
         if self._is_new:
             self._is_new = False
             if data.startswith(_TLS_HANDSHAKE):
+                self.is_fault_reported = True
                 self.broker.on_unexpected_tls(self.peer)
         packets = self._decoder.feed(data)
         self._pending = self._pending + packets if self._pending else packets
@@ -113,6 +114,7 @@ class ClientProtocol(Connection):
 
     def _connect(self, packet: Connect, now: float) -> None:
         self.level = packet.level
+        self.claimed_id = packet.client_id
         if Property.AUTHENTICATION_METHOD in packet.properties:
             self.fail(Reason.BAD_AUTHENTICATION_METHOD, "extended authentication is not supported")
         elif len(packet.client_id.encode()) > self.broker.limits.client_id_bytes:
@@ -129,6 +131,7 @@ class ClientProtocol(Connection):
         access, will = self.broker.access, packet.will
         if access is not None and will is not None and not access.may_leave(user, will.topic, will.payload):
             self.broker.on_denied(packet.client_id, f"{user} cannot connect: it may not write its will to {will.topic}")
+            self.is_fault_reported = True
             self.refuse(Reason.NOT_AUTHORIZED, f"{user} may not publish the will")
             return
         if packet.client_id and self.broker.is_taken(packet.client_id, user):
@@ -206,7 +209,7 @@ class ClientProtocol(Connection):
         else:
             received = self.session.received
             if packet_id not in received and self.level == 5 and len(received) >= self.broker.limits.receive:
-                self.fail(Reason.RECEIVE_MAXIMUM_EXCEEDED, "")
+                self.fail(Reason.RECEIVE_MAXIMUM_EXCEEDED, "too many messages with QoS 2 are unfinished")
             elif packet_id not in received:
                 received[packet_id] = False
                 self.broker.upstream.publish(

@@ -95,7 +95,7 @@ class Registrations:
         if action == "write":
             self._register(client)
         elif action == "close":
-            why = "the client is connected to another host"
+            why = "a connection to another host has the same client id"
             self._state.broker.end_session(client, Reason.SESSION_TAKEN_OVER, why)
 
     def _register(self, client: str) -> None:

@@ -365,6 +365,18 @@ async def test_readings_are_converted_filtered_and_have_a_source():
     assert kv.at("level") == 10.0
 
 
+async def test_a_polled_reading_waits_for_the_node_and_names_its_delay():
+    kv, pump = tree({"agent.pump.t": {"dest": "level"}}), Pump()
+    async with running(kv, pump):
+        await pump.feed.take(1)
+        kv.away = True
+        await pump.feed.take(2)
+        kv.away = False
+        await anyio.sleep(1)
+        reading = await kv.get("level")
+        assert (reading.value, reading.author) == (2, "pump/t [late 5.0 s]")
+
+
 @pytest.mark.parametrize(("more", "records"), [({"repeat": 20}, 1), ({"restore": True}, 1), ({}, 5)])
 async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(more: dict[str, Any], records: int):
     kv, pump = tree({"agent.pump.t": PUMP | more}), Pump()

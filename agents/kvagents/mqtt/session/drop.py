@@ -1,0 +1,19 @@
+"""A connection that the broker has ended."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from kvagents.mqtt.codec import Reason
+
+
+class Drop(NamedTuple):
+    """Who was dropped, and why. `client` is the id that the client has given, if any, and so is a user's text."""
+
+    client: str
+    peer: str
+    reason: Reason
+    why: str
+    was_admitted: bool = False
+    is_explained: bool = False
+    """True if its cause has an error of its own."""
