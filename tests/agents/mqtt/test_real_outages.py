@@ -1,0 +1,96 @@
+"""Reports that arrive while a real node stands still or restarts, with paho-mqtt as the device."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import struct
+import time
+from pathlib import Path
+
+import pytest
+
+from kvagents.mqtt.report_times import MAY_BE_LOST
+from kvagents.mqtt.tree.backlog import MAX_BACKLOG
+from kvnode.client import sync
+from kvnode.testing.processes import NodeProcess
+from tests.agents.mqtt.brokers import BrokerProcess
+from tests.agents.mqtt.test_two_hosts import WAIT_S, Client
+from tests.support.houses import RealHouse, real_house
+from tests.support.nodes import wait_for
+
+__all__ = ["real_house"]
+pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.timeout(300)]
+
+STALL_S = 10
+HOUSE = """
+values:
+  home.leak: {kind: leak, mqtt: {topic: cellar/leak}}
+  home.last: {mqtt: {topic: cellar/last}}
+"""
+
+
+def node_pid(house: RealHouse) -> int:
+    with socket.socket(socket.AF_UNIX) as link:
+        link.connect(house.address.removeprefix("unix:"))
+        pid, _, _ = struct.unpack("3i", link.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+    return pid
+
+
+def test_a_house_loses_no_report_in_silence(real_house: RealHouse) -> None:
+    house = real_house
+    house.write(HOUSE)
+    with house.up():
+        sensor = Client(BrokerProcess(NodeProcess("unused", house.root), house.root, port=house.ports["broker"]))
+        sensor.paho.username_pw_set(*house.mqtt_login("sensor", "cellar"))
+        with sensor:
+            sensor.subscribe("cellar/last")
+            sensor.publish("cellar/leak", "false")
+            house.until("home.leak", False)
+
+            pid = node_pid(house)
+            os.kill(pid, signal.SIGSTOP)
+            sensor.publish("cellar/leak", "true")
+            time.sleep(STALL_S)
+            sensor.publish("cellar/last", "1")
+            assert sensor.next() == ("cellar/last", b"1", False)
+            os.kill(pid, signal.SIGCONT)
+            house.until("home.leak", True)
+            house.until("home.last", 1)
+
+            os.kill(pid, signal.SIGKILL)
+            sensor.publish("cellar/leak", "false", qos=0)
+            house.until("home.leak", False)
+            assert MAY_BE_LOST not in house.kv("why", "home.leak")
+
+            pid = node_pid(house)
+            os.kill(pid, signal.SIGSTOP)
+            sensor.publish("cellar/first", "waits until the broker has noticed the stall")
+            sensor.publish("cellar/leak", "true")
+            for number in range(MAX_BACKLOG):
+                sensor.paho.publish(f"cellar/{number}", "1", qos=0)
+            sensor.publish("cellar/last", "2")
+            os.kill(pid, signal.SIGCONT)
+            house.until("home.last", 2)
+            wait_for(lambda: MAY_BE_LOST in house.kv("why", "home.leak", code=None), "the doubt")
+            assert "messages to cellar/leak and other topics are lost" in " ".join(house.kv("errors").split())
+
+
+def test_another_host_gets_a_message_that_has_waited_for_a_restart(tmp_path: Path) -> None:
+    with (
+        NodeProcess("a", tmp_path) as near,
+        NodeProcess("b", tmp_path, peers=[near.address]) as far,
+        BrokerProcess(near, tmp_path) as near_broker,
+        BrokerProcess(far, tmp_path) as far_broker,
+        Client(near_broker) as sensor,
+        Client(far_broker) as listener,
+    ):
+        listener.subscribe("cellar/leak")
+        with sync.connect(far.address) as kv:
+            kv.wait_for("@.mqtt.brokers.a", timeout=WAIT_S)
+        near.terminate()
+        wait_for(lambda: "unreachable" in near_broker.log.read_text(), "the broker's notice")
+        sensor.publish("cellar/leak", "true")
+        near.start()
+        assert listener.next() == ("cellar/leak", b"true", False)
