@@ -46,7 +46,7 @@ class OwnEvents:
 
         def from_node(item: WatchItem) -> None:
             """Drop the agent's own events, which a replay of missed ones includes."""
-            if not isinstance(item, EventItem) or not self._is_bridged_here(item, link):
+            if not self._authors or not self._is_bridged_here(item, link):
                 hear(item)
 
         unsubscribe = link.subscribe(path, from_node, below=below, is_reading=is_reading)
@@ -62,8 +62,8 @@ class OwnEvents:
 
         return end
 
-    def _is_bridged_here(self, event: EventItem, link: Link) -> bool:
-        return bool(self._authors) and event.node == link.kv.node and unmarked(event.author) in self._authors
+    def _is_bridged_here(self, item: WatchItem, link: Link) -> bool:
+        return isinstance(item, EventItem) and item.node == link.kv.node and unmarked(item.author) in self._authors
 
     async def send(self, link: Link, path: Path, value: Any, author: str | None = None) -> None:
         """Send an event to the node and to the agent's other bindings. Raises KvError."""
@@ -77,6 +77,8 @@ class OwnEvents:
         is_for_all = may_act(event.author)
         for size in range(1, len(path) + 1):
             for other, hear, below, is_reading in subscribers.get(path[:size], ()):
-                is_listening = other is not link and other.kv is link.kv and (below or size == len(path))
-                if is_listening and (is_for_all or is_reading):
+                is_sibling = other is not link and other.kv is link.kv
+                is_covered = below or size == len(path)
+                is_wanted = is_for_all or is_reading
+                if is_sibling and is_covered and is_wanted:
                     hear(event)

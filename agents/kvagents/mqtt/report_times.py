@@ -6,7 +6,6 @@ A value is ``unknown`` while a lost message may be newer than its last report.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
@@ -18,7 +17,6 @@ from kvagents.mqtt.tree.losses import LossRecord, is_record, record_in
 from kvagents.mqtt.tree.presence import BROKERS
 from kvnode.client import Change, Client, EventItem, KvError, Quality
 from kvnode.core.path import Path
-from kvnode.data.clock import SYSTEM
 from kvnode.data.lateness import delay_of
 
 MAY_BE_LOST: Final = "a newer report may have been lost"
@@ -37,19 +35,17 @@ class Overtaking:
     """
 
     def __init__(self) -> None:
-        self._newest: Change | EventItem | None = None
-        self._published_at = -math.inf
+        self._newest: tuple[Change | EventItem, datetime] | None = None
 
-    def is_overtaken(self, message: Change | EventItem, delay_s: float) -> bool:
+    def is_overtaken(self, message: Change | EventItem, published_at: datetime, now: datetime) -> bool:
         """Take a message that has just arrived. Return True if it is older than the one before."""
-        published_at = SYSTEM.steady() - delay_s
-        newest = self._newest
-        if delay_s and newest is not None and newest.path == message.path and published_at < self._published_at:
+        if published_at < now and self._newest is not None:
+            newest, newest_at = self._newest
+            is_older = newest.path == message.path and published_at < newest_at <= now  # the clock may have been set
             is_same_route = type(newest) is type(message) and newest.node == message.node
-            if not is_same_route:
+            if is_older and not is_same_route:
                 return True
-        self._newest = message
-        self._published_at = published_at
+        self._newest = message, published_at
         return False
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import socket
 from collections.abc import Callable
 from contextlib import suppress
@@ -135,5 +136,6 @@ def test_a_real_broker_names_the_clients_and_keeps_their_ids_as_text(tmp_path: P
         wait_for(lambda: f"keeps dropping {cause}" in errors(), "the error")
         wait_for(lambda: "dropped a client at 127.0.0.1: TLS: " in broker.log.read_text(), "the line on TLS")
         wait_for(lambda: "127.0.0.1: invalid WebSocket handshake" in broker.log.read_text(), "the line on WebSocket")
-        assert broker.log.read_text().count(f"dropped {cause}") == 1
+        lines = [json.loads(line)["message"] for line in broker.log.read_text().splitlines()]
+        assert lines.count(f"dropped {cause}") == 1
         assert "\x1b" not in broker.log.read_text() + errors()

@@ -188,7 +188,7 @@ class ClusterUsers:
         return not any(self.refusal(user, write) for write in writes)
 
     def refusal(self, user: str, write: Put | Del) -> str | None:
-        """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
+        """See :class:`~kvagents.mqtt.tree.admission.Roles`."""
         rights = self._rights_of(user)
         if rights is None:
             return None
@@ -204,12 +204,12 @@ class ClusterUsers:
         return refusal_of_value(self._household, rights, path, value, states=self._values.rule_states.items())
 
     def is_restricted(self, user: str) -> bool:
-        """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
+        """See :class:`~kvagents.mqtt.tree.admission.Roles`."""
         rights = self._rights_of(user)
         return rights is not None and not rights.is_adult
 
     def marked(self, user: str, author: str) -> str:
-        """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
+        """See :class:`~kvagents.mqtt.tree.admission.Roles`."""
         rights = self._rights_of(user)
         return author if rights is None else marked(author, rights)
 

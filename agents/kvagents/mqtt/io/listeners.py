@@ -23,7 +23,6 @@ from kvnode.transport.tls import TlsCodec, TlsListener
 
 RENEWED_S: Final = 60.0
 """Interval between reloads of the certificate, which pick up renewals."""
-WEBSOCKET_CLOSED: Final = "the WebSocket was closed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +106,7 @@ class HandshakeWatch:
 
 def is_ended_by_client(why: str) -> bool:
     """Return True if a socket has closed for a reason that lies with the client or the network."""
-    return why in (CLOSED_BY_PEER, WEBSOCKET_CLOSED) or why.startswith("broken")
+    return why == CLOSED_BY_PEER or why.startswith("broken")
 
 
 async def listen(

@@ -21,9 +21,7 @@ from wsproto.utilities import ProtocolError
 
 from kvnode.transport.address import Address
 from kvnode.transport.base import MAX_CONNECTIONS, Handler, Listener
-from kvnode.transport.connection import Codec, Connection, ConnectionClosed
-
-from .listeners import WEBSOCKET_CLOSED
+from kvnode.transport.connection import CLOSED_BY_PEER, Codec, Connection, ConnectionClosed
 
 SUBPROTOCOL: Final = "mqtt"
 REQUEST_BYTES: Final = 16_384
@@ -58,7 +56,7 @@ class WebSocketCodec(Codec):
                 elif isinstance(event, Ping):
                     self._pong = self._socket.send(event.response())
                 elif isinstance(event, CloseConnection):
-                    raise OSError(WEBSOCKET_CLOSED)
+                    raise OSError(CLOSED_BY_PEER)
                 elif isinstance(event, TextMessage):
                     raise OSError("text on a WebSocket")
         except ProtocolError as error:

@@ -10,7 +10,7 @@ has returned   is sent, behind the backlog of its topic          is sent after :
 =============  ================================================  =========================================
 
 The node takes events in order, so an answer confirms all earlier ones too. Messages with QoS 0 are *posted*: they get
-no answer of their own, and are confirmed together once a second.
+no answer of their own, and are confirmed together after :data:`CONFIRM_S`.
 """
 
 from __future__ import annotations
@@ -36,6 +36,8 @@ from .state import BrokerState
 
 STALL_S: Final = 2.0
 """A node that owes an answer for this long is stalled."""
+CONFIRM_S: Final = 3.0
+"""Asking for a confirmation costs about as much as a message. Unconfirmed ones are repeated if the node stops."""
 RETURN_S: Final = 6.0
 """The time in which a node's other clients and its peers reconnect. They would miss the events that are sent sooner."""
 MAX_POSTED: Final = 1_000
@@ -195,9 +197,7 @@ class LiveOutbox:
         if not self._on_the_way:
             self._is_stalled = False
         elif self._silent_since == math.inf:
-            self._silent_since = now
-            if self.posting is not None:
-                self.posting.confirm(partial(self._on_posts_taken, self._on_the_way, self._sent_count))
+            self._expect_answer(now)
         elif not self._is_stalled and now - self._silent_since >= STALL_S:
             self._stall(self._on_the_way)
         if self._is_stalled:
@@ -206,6 +206,15 @@ class LiveOutbox:
         if now >= self._hand_on_at:
             for message in self.backlog.pop_all():
                 self._transmit(node, message)
+
+    def _expect_answer(self, now: float) -> None:
+        """Begin to wait for the node, if it owes an answer or the posted messages are due for one."""
+        queue = self._on_the_way
+        if not all(message.is_posted for message in queue):
+            self._silent_since = now
+        elif self.posting is not None and now - queue[0].item.received_at >= CONFIRM_S:
+            self._silent_since = now
+            self.posting.confirm(partial(self._on_posts_taken, queue, self._sent_count))
 
 
 def _acknowledge(message: LiveMessage) -> None:
