@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from kvagents.framework import IDENTITY, AttributeProblem, Config, Input, Output, read_input, read_output, read_path
-from kvagents.framework.toolbox.counter import check_reversible, read_rate
+from kvagents.framework.toolbox.counter import check_reversible, read_preset, read_rate
 from kvagents.gpio.chip import LineSettings
 from kvnode.core.path import Path
 
@@ -53,9 +53,11 @@ def read_pin(config: Config, path: Path) -> Pin | None:
         raise AttributeProblem("line", "a line needs a chip, such as pinctrl-rp1")
     mode = attributes.get("mode", "read")
     is_output = mode in OUTPUTS
-    input = None if is_output else read_input(config, path, speaks=True)
-    takes_commands = is_output or mode == "count"
-    output = read_output(config, path, is_action=mode == "oneshot", takes_text=False) if takes_commands else None
+    input = None if is_output else read_input(config, path, speaks=True, is_number=mode == "count")
+    output = read_preset(config, path) if mode == "count" else None
+    if is_output:
+        is_number = mode in ("pwm", "oneshot")
+        output = read_output(config, path, is_action=mode == "oneshot", takes_text=False, is_number=is_number)
     if is_output and output is None:
         raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from, such as home.pump.set")
     if not is_output and input is None:

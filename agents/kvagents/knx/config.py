@@ -297,8 +297,9 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
     state, *further_states = _read_addresses(own.get("state_address"), "state_address") or [address]
     main_type = datapoint.number.partition(".")[0]
     is_action = main_type in ACTION_TYPES or datapoint.number in ACTION_TYPES
-    input = read_input(config, path, speaks=True)
-    output = read_output(config, path, is_action=is_action, takes_text=main_type not in ("1", "5"))
+    is_number = main_type not in ("1", "16")
+    input = read_input(config, path, speaks=True, is_number=is_number)
+    output = read_output(config, path, is_action=is_action, takes_text=main_type not in ("1", "5"), is_number=is_number)
     if input is None and output is None:
         raise AttributeProblem(
             "address",

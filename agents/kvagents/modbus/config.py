@@ -30,6 +30,7 @@ SLOW_BAUD: Final = 4800
 FRAME_GAP_BITS: Final = 3.5 * 11
 FRAME_GAP_MARGIN_S: Final = 0.003
 """Covers the standard's minimum of 1.75 ms, on an event loop that counts whole milliseconds."""
+_FOR_NUMBERS: Final = ("scale_register", "min", "max")
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,15 +113,17 @@ Point = ModbusPoint  # its former name
 
 def read_point(config: Config, path: Path) -> ModbusPoint | None:
     """Parse the effective attributes at `path` as a point, or return None if they do not describe one."""
-    attributes = config.inherited(path)
+    attributes = _applicable(config, path)
     if "register" not in attributes and "sunspec" not in attributes:
         return None
     has_line = not config.own(path).keys().isdisjoint(("host", "port"))
     line_path, line = config.read_once(read_line, path if has_line else config.parent(path))
     register = read_register(attributes)
     is_writable = register.table.is_writable or "writes" in attributes
-    input = read_input(config, path)
-    output = read_output(config, path, takes_text=register.type == "text") if is_writable else None
+    is_text = register.type == "text"
+    is_number = not is_text and register.type != "bit"
+    input = read_input(config, path, is_number=is_number)
+    output = read_output(config, path, takes_text=is_text, is_number=is_number) if is_writable else None
     if input is None and output is None:
         raise AttributeProblem(
             "register",
@@ -156,6 +159,19 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
         writes=_read_writes(attributes) if "writes" in attributes else (),
         is_screened=is_screened(attributes),
     )
+
+
+def _applicable(config: Config, path: Path) -> dict[str, Any]:
+    """Return the effective attributes of a point, without those that its device sets for points of other types."""
+    own = config.own(path)
+    has_bits = str(config.attribute(path, "register_type")).lower() in ("coil", "discrete")
+    type = str(config.attribute(path, "type")).lower()
+    is_one_bit = "bit" in own and read_bits(own["bit"])[1] == 1
+    if has_bits:
+        return config.inherited(path, (*_FOR_NUMBERS, "missing", "length", "type", "bit"))
+    if is_one_bit or type == "bit":
+        return config.inherited(path, (*_FOR_NUMBERS, "missing", "length", *(() if type == "bit" else ("type",))))
+    return config.inherited(path, (*_FOR_NUMBERS, "bit") if type == "text" else ("length",))
 
 
 def read_missing(attributes: Mapping[str, Any]) -> tuple[Any, ...]:

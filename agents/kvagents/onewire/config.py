@@ -40,7 +40,8 @@ from kvagents.framework import (
     read_turn,
     src_below,
 )
-from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, family_of, is_readable
+from kvagents.framework.planning.attributes import applicable
+from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, What, family_of, is_readable
 from kvnode.core.path import Path, PathError
 from kvnode.data.text.host_port import split_host
 from kvnode.model.kinds import kind as find_kind
@@ -269,7 +270,7 @@ class _Planner:
 
     def _point(self, path: Path, entry: Path, rom: Rom, quantity: Quantity, family: Family) -> DevicePlan:
         """Plan one quantity. Raises :class:`AttributeProblem`."""
-        attributes = self._config.inherited(path)
+        attributes = applicable(self._config, path, is_number=quantity.what is not What.SWITCH)
         has_name = "attr" in self._config.own(path)
         more = quantity.below if len(family.quantities) > 1 else Path()
         here = path if has_name or not more else path / more

@@ -24,6 +24,7 @@ from kvagents.framework import (
     read_rules,
     shown,
 )
+from kvagents.framework.planning.attributes import applicable
 from kvagents.framework.toolbox.counter import check_reversible
 from kvagents.satellite.layout import Wiring, encode
 from kvnode.core.path import Path
@@ -163,8 +164,10 @@ def _read_channel(config: Config, path: Path) -> Channel:
         raise AttributeProblem(min(unused), f"the {name} driver takes only {', '.join(_OPTIONS[name])}")
     options = {key: _ms(given[key]) if key in _TIMES else given[key] for key in _OPTIONS[name] if key in given}
     driver = _required(given, "module") if name == "custom" else {"edges": "counter", "output": "relay"}.get(name, name)
-    is_output = driver in ("relay", "pwm") or (name == "custom" and "fail_safe" in given)
-    converter = read_converter(given, both_ways=is_output)
+    has_fail_safe = "fail_safe" in (given if "src" in given else config.own(path))
+    is_output = driver in ("relay", "pwm") or (name == "custom" and has_fail_safe)
+    is_number = driver not in ("input", "relay")
+    converter = read_converter(applicable(config, path, is_number=is_number), both_ways=is_output)
     if name == "edges":
         options = {"debounce": 20, "interval": 0, **options}
     if driver == "counter":
@@ -181,8 +184,8 @@ def _read_channel(config: Config, path: Path) -> Channel:
         raise AttributeProblem("src", "this channel is an input and takes no commands")
     with _blamed("options"):
         wiring = Wiring.of(driver, options, pin)
-    output = read_output(config, path) if is_output else None
-    return Channel(path, wiring, converter, read_input(config, path, speaks=True), output)
+    output = read_output(config, path, is_number=is_number) if is_output else None
+    return Channel(path, wiring, converter, read_input(config, path, speaks=True, is_number=is_number), output)
 
 
 def _check_sensor(driver: str, options: dict[str, Any]) -> None:

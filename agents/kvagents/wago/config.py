@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from kvagents.framework import AttributeProblem, Config, Input, Output, attribute_errors, read_input, read_output
-from kvagents.framework.toolbox.counter import Counting, check_reversible, read_rate
+from kvagents.framework.toolbox.counter import Counting, check_reversible, read_preset, read_rate
 from kvagents.wago.protocol import Channel, parse_host
 from kvnode.client import Address
 from kvnode.core.path import Path
@@ -98,9 +98,11 @@ def _read_host(config: Config, path: Path) -> ControllerConfig | None:
 
 def _read_job(config: Config, path: Path) -> LevelInput | Metering | Switching:
     attributes = config.inherited(path)
-    mode, input = attributes.get("mode", "read"), read_input(config, path, speaks=True)
+    mode = attributes.get("mode", "read")
+    is_number = mode in ("count", "oneshot")
+    input = read_input(config, path, speaks=True, is_number=is_number)
     if mode in OUTPUT_MODES:
-        output = read_output(config, path, is_action=mode == "oneshot", takes_text=False)
+        output = read_output(config, path, is_action=mode == "oneshot", takes_text=False, is_number=is_number)
         if output is None:
             raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from, such as home.pump.set")
         return Switching(mode, output, input, attributes.get("t_on", 1.0), attributes.get("t_off", 1.0))
@@ -112,4 +114,4 @@ def _read_job(config: Config, path: Path) -> LevelInput | Metering | Switching:
     rising, falling = ("-", "+") if attributes.get("active_low") else ("+", "-")
     edges = {"rising": rising, "falling": falling, "both": "*"}[attributes.get("edges", "rising")]
     times = attributes.get("interval", 1.0), attributes.get("idle", 300.0)
-    return Metering(Counting(input, read_rate(config, path), read_output(config, path), *times), edges)
+    return Metering(Counting(input, read_rate(config, path), read_preset(config, path), *times), edges)

@@ -9,7 +9,7 @@ own. Shared settings are therefore written once::
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
@@ -112,9 +112,16 @@ class Config:
         """Return the paths from the root down to `path`, with or without entries."""
         return [_path(Path, path[:size]) for size in range(len(self.root), len(path) + 1)]
 
-    def inherited(self, path: Path) -> dict[str, Any]:
-        """Return the effective attributes at `path`, both its own and inherited ones."""
-        return self._in_force(path)[0].copy()
+    def inherited(self, path: Path, own_only: Iterable[str] = ()) -> dict[str, Any]:
+        """Return the effective attributes at `path`, both its own and inherited ones.
+
+        Those in `own_only` mean nothing for its type, so they are not inherited: they were meant for other entries.
+        """
+        attributes = self._in_force(path)[0].copy()
+        for key in own_only:
+            if key not in self.own(path):
+                attributes.pop(key, None)
+        return attributes
 
     def attribute(self, path: Path, key: str) -> Any:
         """Return one effective attribute at `path`, or None."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 from weakref import WeakKeyDictionary
@@ -14,7 +14,7 @@ import anyio
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output, read_meaning, read_path
+from kvagents.framework.planning.attributes import Input, Output, read_meaning, read_output, read_path, read_rules
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem, ConversionError, Converter
 from kvagents.framework.planning.deadband import Filter, is_number
@@ -48,6 +48,13 @@ def read_rate(config: Config, path: Path) -> Input | None:
     converter = Converter(scale=float(attributes.get("rate_scale", 1.0)), digits=attributes.get("rate_digits", 3))
     kind, unit = read_meaning({"kind": attributes["rate_kind"]} if "rate_kind" in attributes else {})
     return Input(path, dest, converter, Filter(), None, kind, unit)
+
+
+def read_preset(config: Config, path: Path) -> Output | None:
+    """Parse the output that sets a counter. It inherits no rule of the outputs beside it that would set it unasked."""
+    preset = read_output(config, path, takes_text=False)
+    attributes = config.inherited(path, ("fail_safe", "restore", "repeat", "renew_within"))
+    return preset and replace(preset, rules=read_rules(attributes, takes_text=False))
 
 
 def check_reversible(converter: Converter) -> None:

@@ -387,7 +387,8 @@ class Report(Watcher):
             current.setdefault(problem.path, problem)
         for path, problem in current.items():
             if self._problems.get(path) != problem:
-                self.failed(path, problem.code, str(problem), owner=CONFIGURATION)
+                severity = Severity.WARNING if problem.is_warning else Severity.ERROR
+                self.failed(path, problem.code, str(problem), severity, owner=CONFIGURATION)
         inherited = {record.path for record in self._unowned() if _is_about_configuration(record)}
         fixed = (self._problems.keys() | inherited) - current.keys()
         self._problems = current
