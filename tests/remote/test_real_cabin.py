@@ -87,7 +87,6 @@ def main(folder: Path) -> None:
     assert "+ agent.rules.cabin.visitor" in north.kv("apply", "house", "--yes")
     until(lambda: "rules/cabin" in north.kv("get", "@.house.hosts.cabin"), "the cabin's agents")
     move_door(False)
-    expect_content_doctor((north, cabin))
 
     cabin.plug(False)
     until(lambda: not is_linked(cabin), "the end of the link")
@@ -96,6 +95,7 @@ def main(folder: Path) -> None:
     move_door(False)
     cabin.plug(True)
     until(lambda: any(b"a visitor" in message for message in messages), "the alarm")
+    expect_content_doctor((north, cabin))
     for host in (north, cabin):
         host.kill()
 
