@@ -129,7 +129,8 @@ def _with_undone_changes(kept: KeptFiles, house: House, base: Revision | None) -
     """
     if base is None or not kept.missed(house):
         return []
-    own, applied = hashes_of(house.texts), kept.versions[0].latest.files
+    own = hashes_of(house.texts)
+    applied = kept.versions[0].latest.files
     later = revisions_after(base, kept.versions)
     edited = [name for name in sorted(own) if own[name] != applied.get(name) == base.files.get(name)]
     return [name for name in edited if any(revision.files.get(name) != applied.get(name) for revision in later)]

@@ -30,7 +30,8 @@ def has_held_last(folder: FilePath, revisions: Sequence[Mapping[str, str]], base
 
     Each revision has the hashes of its files.
     """
-    before, after = revisions[base], revisions[-1]
+    before = revisions[base]
+    after = revisions[-1]
     changed = [name for name in sorted({*before, *after}) if before.get(name) != after.get(name)]
     for name in changed:
         applied = [files.get(name) for files in revisions]

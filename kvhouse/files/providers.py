@@ -22,8 +22,9 @@ class Providers:
         """The agents that put the devices which they find below each path."""
         self._matches: Final[dict[Pattern, list[Path]]] = {}
         for use in found.uses:
-            if use.mode == WRITES and use.below and isinstance(use.target, Path) and use.target[0] != "@":
-                self._owners[use.target].add(Path(use.entry[:3]))
+            top = use.pattern.prefix if use.below and use.mode == WRITES else ()
+            if top and top[0] != "@":
+                self._owners[top].add(Path(use.entry[:3]))
 
     def is_helper(self, path: Path) -> bool:
         """Return True for a value of the files that no device provides."""
