@@ -17,4 +17,5 @@ class Building:
     def __init__(self, driver: Driver) -> None:
         self.access: Final = HouseholdPolicy(driver)
         self.writes: Final = HouseWriteCheck(driver.replica.state)
+        driver.on_system_notify(self.writes.on_system_changes)
         self.health: Final = HouseHealth(driver)

@@ -6,7 +6,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from kvnode.codec.values import ValueCodecError, unpack
-from kvnode.core.effects import Change
+from kvnode.core.effects import Change, Notify
+from kvnode.core.path import Path
 from kvnode.core.policy import NEWEST, read
 from kvnode.core.state import State
 from kvnode.data.checking.budget import Budget
@@ -33,6 +34,10 @@ class HouseWriteCheck:
     def __init__(self, state: State) -> None:
         self._state: Final = state
         self._types: Final = TypeGuard(state)
+        self._above_points: Final[set[bytes]] = set()
+        """The keys of the paths below which a point has ever been declared. An adopted device is at one of them."""
+        for key, _ in state.tree.scan(SOURCES):
+            self._note_point(key)
         self.fenced: frozenset[str] = frozenset()
         """The agents that are active on another host."""
         self.keeps_back: Callable[[Sequence[Change], int], bool] = lambda changes, mono: False
@@ -58,10 +63,21 @@ class HouseWriteCheck:
         if self.keeps_back(changes, mono):
             raise RequestError("fenced", "this host has hung; its readings count only if no other host has newer ones")
 
+    def on_system_changes(self, changes: Sequence[Notify]) -> None:
+        """Follow the declarations of points."""
+        for change in changes:
+            if change.key.startswith(_SOURCES):
+                self._note_point(change.key)
+
+    def _note_point(self, source_key: bytes) -> None:
+        path = Path.from_key(source_key[len(_SOURCES) :])
+        while len(path) > 1 and (path := path.parent).key not in self._above_points:
+            self._above_points.add(path.key)
+
     def is_reading(self, key: bytes) -> bool:
-        """Return True if a path is declared as a point, or annotated as a device or a group."""
+        """Return True if a path may be that of a point, a device or a group. The client finds out which."""
         tree = self._state.tree
-        if _SOURCES + key in tree:
+        if key in self._above_points or _SOURCES + key in tree:
             return True
         if _ABOUT + key not in tree:
             return False

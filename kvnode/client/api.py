@@ -340,11 +340,12 @@ class Client:
         """
         op = op_of(Put(path, value, expected(expect), milliseconds(expiry), if_changed=if_changed, ttl=ttl))
         answer = await self._submit([op], ack, timeout, author, again=idempotent)
+        written = written_of(answer)[0]
         if answer.is_reading and not raw:
             from .stray_writes import review
 
-            await review(self, path_of(path), author or self._author)
-        return written_of(answer)[0]
+            await review(self, path_of(path), value, written.dot, author or self._author)
+        return written
 
     async def delete(
         self,

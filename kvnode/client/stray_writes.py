@@ -9,13 +9,15 @@ from typing import Any, Final, NamedTuple, Protocol
 import anyio
 
 from kvnode.core.path import Path
+from kvnode.core.ticks import Dot
 from kvnode.model.hosts import agent_of
 from kvnode.model.questions import ASK, RESTATE
 
 from .advice import warn_once
 from .entries import Entries
 from .errors import KvError
-from .points import load_meaning
+from .items import Del
+from .points import load_commanded, load_meaning
 
 REVIEW_S: Final = 2.0
 
@@ -48,13 +50,32 @@ async def stray_write(client: Entries, path: Path, command: str) -> StrayWrite |
     return StrayWrite(warning, None if source is None else source.agent)
 
 
-async def review(client: _Sender, path: Path, author: str) -> None:
-    """Warn if `author` has written to a device's path, and ask its agent to put the reading back."""
+async def retract(client: Entries, path: Path, value: Any, dot: Dot) -> None:
+    """Delete a stray value at the path of a whole device, which no agent would correct. Raises KvError.
+
+    A value that nobody could take for the device's state stays, such as a note.
+    """
+    from kvnode.model.literals import Domain, Misfit
+
+    is_state = isinstance(value, (bool, int, float))
+    if isinstance(value, str):
+        points, meant = await load_commanded(client, path, value)
+        domain = Domain.for_writing(points.point(meant))
+        with suppress(Misfit):
+            is_state = not isinstance(domain.fit(value), str) or bool(domain.options)
+    if is_state:
+        await client.batch([Del(path, frozenset({dot}))])
+
+
+async def review(client: _Sender, path: Path, value: Any, dot: Dot, author: str) -> None:
+    """Warn if `author` has written to a device's path, and see to it that the true reading shows again."""
     with anyio.move_on_after(REVIEW_S), suppress(KvError):  # the write stands
         stray = await stray_write(client, path, "command() instead of set()")
         if stray is None or stray.agent == agent_of(author):
             return
         warn_once(stray.warning)
-        if stray.agent is not None:
+        if stray.agent is None:
+            await retract(client, path, value, dot)
+        else:
             question = {"id": secrets.token_hex(8), "call": RESTATE, "arguments": {"paths": [path]}}
             await client.send(ASK / tuple(stray.agent.split("/")), question)

@@ -68,6 +68,8 @@ async def _scan(console: Console, server: str, dest: Path | None) -> Rows:
             types = {rom: await _type(rom, bus, session) for rom, bus in found.items()}
     except ServerError as error:
         raise Unreachable(f"{error.message}; use --server to choose another") from None
+    except DeviceError as error:
+        raise click.ClickException(f"owserver cannot list its devices: {error}") from None
     in_order = sorted(found.items(), key=lambda item: (item[1], item[0]))
     return [_found(rom, bus, types[rom], dest) for rom, bus in in_order]
 

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Mapping
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 import anyio
 
 from kvagents.framework import Failed, ask
 from kvnode.client import Client, KvError
-from kvnode.client.stray_writes import stray_write
+from kvnode.client.stray_writes import retract, stray_write
 from kvnode.core.path import Path
+from kvnode.core.ticks import Dot
 from kvnode.model.questions import RESTATE
 from kvnode.model.sources import SOURCES
 
 RESTATE_S: Final = 2.0
 
 
-async def review(kv: Client, written: Iterable[Path]) -> dict[Path, str]:
-    """Return a warning for each written path that belongs to a device, and have agents put their readings back."""
+async def review(kv: Client, written: Mapping[Path, tuple[Any, Dot]]) -> dict[Path, str]:
+    """Return a warning for each written path that belongs to a device, and let the true readings show again.
+
+    `written` has the value and the dot of each write.
+    """
     warnings = {}
     overwritten: dict[str, list[Path]] = {}
     with suppress(KvError):  # the write stands
@@ -28,7 +32,10 @@ async def review(kv: Client, written: Iterable[Path]) -> dict[Path, str]:
             stray = await stray_write(kv, path, f"POST commands/{path}")
             if stray is not None:
                 warnings[path] = stray.warning
-                if stray.agent is not None:
+                if stray.agent is None:
+                    with suppress(KvError):
+                        await retract(kv, path, *written[path])
+                else:
                     overwritten.setdefault(stray.agent, []).append(path)
     with anyio.move_on_after(RESTATE_S):
         async with anyio.create_task_group() as tasks:

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import paho.mqtt.client as paho
 import pytest
 
-from kvnode.client import Outcome, Quality, Refused, sync
+from kvnode.client import NotFound, Outcome, Quality, Refused, sync
 from kvnode.client.advice import warn_once
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.agents.web.server import WebProcess
@@ -150,6 +150,31 @@ def test_a_value_that_python_stores_hides_no_reading_either(house, caplog):
     house.client.set("home.fan.switch", True, raw=True)
     assert not caplog.messages
     assert house.client.get("home.fan.switch").value is True
+
+
+@pytest.mark.parametrize("value", [True, "locked"])
+def test_a_value_that_is_stored_at_an_adopted_lock_does_not_show_as_its_state(house, caplog, tmp_path, value):
+    warn_once.cache_clear()
+    topics = {"state_topic": "lock/state", "command_topic": "lock/set"}
+    announced = {"name": None, "unique_id": "l1", "device": {"identifiers": ["l1"], "name": "Front"}, **topics}
+    battery = announced | {"name": "Battery", "unique_id": "b1", "device_class": "battery", "state_topic": "lock/b"}
+    house.client.set("mqtt.homeassistant.lock.front.config", json.dumps(announced))
+    house.client.set("mqtt.homeassistant.sensor.front.config", json.dumps(battery))
+    house.client.set("mqtt.lock.state", "UNLOCKED")
+    house.client.set("agent.mqtt.house", {})
+    house.client.set("agent.mqtt.house.all", {"adopt": "#", "dest": "home"})
+    house.start("agent", "run", "mqtt", "house")
+    house.waits("home.front", False)
+    house.client.set("home.front", value)
+    assert "nothing was switched: home.front shows" in caplog.text
+    with pytest.raises(NotFound):
+        house.client.get("home.front")
+    with WebProcess(house.node.address, folder=tmp_path) as web:
+        assert "nothing was switched" in web.ask("PUT", "entries/home.front", value).data["warning"]
+        assert web.ask("GET", "entries/home.front").status == 404
+    for note in ({"bought": 2024}, "the key is with Eva"):
+        house.client.set("home.front", note)
+        assert house.client.get("home.front").value == note
 
 
 def test_mqtt(house, chip):
