@@ -48,7 +48,8 @@ async def backup(
     """Write a backup of this whole host to FILE, or with - to standard output, while it runs.
 
     It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read it;
-    keep it as safe as the keys themselves. The files of the house are not in it.
+    keep it as safe as the keys themselves. If it is lost, run kv cluster secure --renew. The owner's login link is not
+    in it.
     """
     from kvhouse.upkeep import archive
     from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
@@ -137,15 +138,43 @@ async def restore(console: Console, file: FilePath, user: bool | None, data: Fil
     """Restore a host from FILE, a backup of kv backup, or with - from standard input.
 
     The host must not have a store. The whole file is checked first, and no existing file is overwritten. The command
-    then names the logins and pairings that are back, and prints the commands that start the host as it was.
+    then names the logins and pairings that are back, and prints a new login link for the owner and the commands that
+    start the host as it was.
     """
     data = data or _configured_data()
     layout, header = _restore_from_pipe(user, data) if file == _PIPE else _restore(file, user, data)
     data = data or layout.data
     _report_access(data)
     steps = _next_steps(layout, header, data)
-    text = "\n".join([printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)])
-    console.answer({"restored": layout.name, "data": str(data), "next": steps}, text)
+    link = None if header.page is None else _new_owner_link(header.page, data)
+    lines = [printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)]
+    if link is not None:
+        lines.append(printable(f"then log in at {link}"))
+    console.answer({"restored": layout.name, "data": str(data), "next": steps, "link": link}, "\n".join(lines))
+
+
+def _new_owner_link(page: str, data: FilePath) -> str | None:
+    """Sign a link with the restored admin key, and give it to the node, which does not run yet."""
+    from kvnode.cli.trust import owner_link
+    from kvnode.cli.trust.admin import can_sign_unattended, is_admin_of, load_admin
+    from kvnode.security.identity import Identity
+    from kvnode.security.statements import LOGIN
+
+    node = Identity.load(data)
+    if node is None or not is_admin_of(node.trust) or not any(map(owner_link.is_link, node.trust.names(LOGIN))):
+        return None
+    if not owner_link.link_file().exists():
+        if not can_sign_unattended():
+            complain(
+                "the owner's link is not in a backup; on the running host, kv user token owner LABEL makes one"
+            )
+            return None
+        admin = load_admin()
+        admin.take(node.trust)
+        owner_link.add_link(admin.trust, admin.key, page)
+        admin.save()
+        node.take(admin.trust)
+    return owner_link.link_file().read_text(encoding="utf-8").strip()
 
 
 def _report_access(data: FilePath) -> None:

@@ -22,17 +22,17 @@ from kvnode.cli.trust.admin import Admin, is_admin, load_admin, now_us, refuse_s
 from kvnode.cli.trust.admission import issue_key, new_cluster
 from kvnode.cli.trust.key_files import RECOVERY_FILE as RECOVERY_FILE
 from kvnode.cli.trust.key_files import admin_folder
+from kvnode.cli.trust.owner_link import LINK_FILE as LINK_FILE
+from kvnode.cli.trust.owner_link import LINK_LOGIN, add_link, link_file, new_link
+from kvnode.cli.trust.owner_link import OWNER as OWNER
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.data.text.scalars import secret_scalar
 from kvnode.data.text.yaml_text import Map, YamlTextError, line_of_bare_anchor, located_documents
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
-from kvnode.security.logins import new_token
 from kvnode.security.statements import LOGIN, NODE, SETTING, USER
 
-OWNER: Final = "owner"
-LINK_FILE: Final = "login-link"
 _COPIED: Final = "# Copied by kv up from the secrets.yaml of the house; edit that file instead.\n"
 
 
@@ -67,7 +67,7 @@ def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: s
         else:
             refuse_second_house(host)
             found(layout)
-    file = admin_folder() / LINK_FILE
+    file = link_file()
     if file.exists():  # the address may have changed
         write_private(file, f"{url}#{file.read_text(encoding='utf-8').partition('#')[2]}".encode())
 
@@ -102,7 +102,7 @@ def found(layout: Layout, *, admits_plain: bool = False) -> None:
         own, trust = new_cluster(recovery)
         make_private_folder(folder)
         trust.sign(own, USER, OWNER, {"operator": True}, now_us())
-        trust.sign(own, LOGIN, f"{OWNER}.link", _new_link(), now_us())
+        add_link(trust, own)
         write_private(folder / RECOVERY_FILE, f"{written(recovery)}\n".encode())
         admin = Identity.create(folder, own, trust)
         code_file = folder / RECOVERY_FILE
@@ -114,18 +114,11 @@ def found(layout: Layout, *, admits_plain: bool = False) -> None:
     Identity.create(layout.data, key, admin.trust)
 
 
-def _new_link() -> dict[str, Any]:
-    """Write the owner's link to the page, and return the login to sign."""
-    token, login = new_token()
-    write_private(admin_folder() / LINK_FILE, f"#login={OWNER}:{token}\n".encode())
-    return login
-
-
 async def add_owner(admin: Admin) -> None:
     """Give a cluster that was secured without a house its owner, unless that name is taken. Needs a turn."""
     if admin.trust.value(USER, OWNER) is None:
         await admin.change(USER, OWNER, {"operator": True})
-        await admin.change(LOGIN, f"{OWNER}.link", _new_link())
+        await admin.change(LOGIN, LINK_LOGIN, new_link())
 
 
 def _secrets_file(folder: FilePath) -> FilePath | None:

@@ -23,7 +23,7 @@ from kvhouse.runtime.steward import PATIENCE_S, Start, Steward
 from kvhouse.runtime.takeover import Takeover, find_takeover
 from kvnode.cli.connecting.address import is_served
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.trust.key_files import admin_folder
+from kvnode.cli.trust.owner_link import link_file
 from kvnode.client import Unavailable
 from kvnode.data.system.private_files import write_private
 from kvnode.data.system.user_folders import SANDBOX, sandbox
@@ -174,7 +174,8 @@ def _wait_for_servers(programs: Lineup, pids: Mapping[str, int | None], see: str
 
 def _announce(programs: Lineup, layout: Layout) -> None:
     """Say that the host is up, and how to log in."""
-    link, listeners = admin_folder() / founding.LINK_FILE, programs.listeners
+    link = link_file()
+    listeners = programs.listeners
     if layout.places.user and layout.runtime is None:
         complain(f"for other commands: export KV_NODE=unix:{layout.socket}")
     lines = [f"kvnode {programs.host} up: node {listeners[NODE]} broker {listeners['broker']} web {programs.url}"]

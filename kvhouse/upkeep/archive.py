@@ -3,11 +3,11 @@
 =============== ==============================================================
 member          holds
 =============== ==============================================================
-backup.json     the format, the node's name, whether it is a system service, and its install commands
+backup.json     the format, the node's name, whether it is a system service, its install commands, and its page
 store           a backup of the node's store
 node/           the node's other files: its key, and the cluster's members
 agents/         the folders of agents, broker and web server, with their secrets
-config/         the user's keys: the admin key, the recovery code, the login link
+config/         the user's keys: the admin key and the recovery code, but not the owner's link
 etc/            the configuration files of system services
 checksums.json  the SHA-256 of every other member
 =============== ==============================================================
@@ -36,6 +36,7 @@ from kvhouse.files import folder_note
 from kvhouse.host.hosts import SOCKETS, Layout
 from kvnode.cli.errors import CliError, complain, usage
 from kvnode.cli.trust.key_files import admin_folder
+from kvnode.cli.trust.owner_link import link_file, page_of_link
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
 from kvnode.service.installation import Installation
 from kvnode.store.backup import restore
@@ -141,7 +142,7 @@ def stream_backup(
             inner = file.relative_to(folder)
             if top == "node" and any(file.absolute().is_relative_to(other) for other in within_node):
                 continue
-            if _is_wanted(top, folder, inner.parts[0]) and file not in left_out:
+            if _is_wanted(top, folder, inner.parts[0]) and file not in (*left_out, link_file()):
                 members[f"{top}/{inner}"] = file
     databases = {name: file for name, file in members.items() if _is_sqlite(file)}
     skipped = {*databases, *(name + suffix for name in databases for suffix in _BESIDE_SQLITE)}
@@ -149,7 +150,7 @@ def stream_backup(
     sums: dict[str, str] = {}
     with tarfile.open(fileobj=out, mode="w|") as tar:
         header = {"format": FORMAT, "node": layout.name, "system": not layout.places.user}
-        _add_json(tar, HEADER, header | {"commands": Installation(layout.places).commands()})
+        _add_json(tar, HEADER, header | {"commands": Installation(layout.places).commands(), "page": page_of_link()})
         sums[STORE] = _add_file(tar, STORE, store, 0o600)
         # Databases come last. A series store moves points from its logs into its database, never back.
         for name in [*(name for name in members if name not in skipped), *databases]:
@@ -206,6 +207,8 @@ class Header(NamedTuple):
     node: str
     is_system: bool
     commands: list[list[str]]
+    page: str | None = None
+    """The address in the owner's link, if a link has been left out."""
 
 
 def read_header(source: FilePath) -> Header:
@@ -223,7 +226,8 @@ def read_header(source: FilePath) -> Header:
     match header:
         case {"format": 1, "node": str(name), "system": bool(system)} if _is_inside(name) and "/" not in name:
             with suppress(msgspec.ValidationError):
-                return Header(name, system, msgspec.convert(header.get("commands", []), list[list[str]]))
+                commands = msgspec.convert(header.get("commands", []), list[list[str]])
+                return Header(name, system, commands, msgspec.convert(header.get("page"), str | None))
         case {"format": int(number)} if number > FORMAT:
             raise usage(f"{source} has format {number}, which needs a newer kvnode")
     raise usage(f"{source} is not a file of kv backup; for one of kv store backup, use kv store restore")

@@ -285,6 +285,23 @@ def test_a_code_admits_each_name_once_and_a_damaged_key_is_replaced(kv, attic, t
         assert (kv("get home.lamp"), kv("get home.door")) == ("on", "shut")
 
 
+def test_a_renewal_keeps_the_users_and_takes_the_other_hosts_along(kv, attic, tmp_path):
+    cellar = NodeProcess("cellar", tmp_path, peers=[attic.listen], socket=tmp_path / "c.sock")
+    cellar.data.mkdir(mode=0o700)
+    kv("cluster invite cellar --file", cellar.data / "invitation")
+    kv("user add eva")
+    kv("grant eva read home.#")
+    old_keys = set(re.findall(r"\w{32}", kv("cluster members")))
+    with cellar:
+        kv("set home.lamp on --ack peer:1 --timeout 30 --node", cellar.address)
+        with code_of("cluster", "secure", "--renew", "--yes") as code:
+            kv("node join --new", code, "--node", cellar.address)
+        kv("set home.door shut --ack peer:1 --timeout 60 --node", cellar.address)
+        kv("may eva read home.door --node", cellar.address)
+        new_keys = set(re.findall(r"\w{32}", kv("cluster members --node", cellar.address)))
+    assert (len(new_keys), old_keys & new_keys) == (3, set())
+
+
 def test_a_passphrase_protects_the_admins_key_and_a_thiefs_user_is_dropped(kv, attic):
     kv("user add eva")
     kv("cluster admin passphrase", typed="open sesame\n")

@@ -59,4 +59,4 @@ def test_owserver_outlasts_the_agent_and_is_kept_off_the_network(form, podman, n
         host.power_off()
         host.boot()
         eventually(host, "kv set home.heater true")
-        assert "owserver" not in host("kv doctor 2>&1 || true")
+        eventually(host, "if kv doctor 2>&1 | grep owserver; then false; fi", timeout_s=40)

@@ -75,10 +75,11 @@ async def members(console: Console) -> None:
         complain("unencrypted connections are still accepted; run kv cluster lock to refuse them")
 
 
-@command("secure", examples=("kv cluster secure",))
+@command("secure", examples=("kv cluster secure", "kv cluster secure --renew"))
 @click.option("--yes", "sure", is_flag=True, help="Do not ask to confirm the recovery code.")
 @click.option("--new", is_flag=True, help="Start over with the same data, if all admin keys and the code are lost.")
-async def secure(console: Console, sure: bool, new: bool) -> None:
+@click.option("--renew", is_flag=True, help="Replace all keys and keep the users, as after the loss of a backup.")
+async def secure(console: Console, sure: bool, new: bool, renew: bool = False) -> None:
     """Secure the cluster of the node on this machine.
 
     Creates an admin key, stored for your user on this host, and a recovery code. The recovery code is shown only once,
@@ -93,6 +94,9 @@ async def secure(console: Console, sure: bool, new: bool) -> None:
     async with console.session() as link:
         if not link.address.startswith("unix:"):
             raise usage("a node is secured through its Unix socket: run this on its host, with --node unix:PATH")
+        if renew:
+            await _renew(link, sure=sure)
+            return
         with link.limit():
             is_open = await link.client.trust.get() is None
         if not (is_open or new):
@@ -113,6 +117,35 @@ async def secure(console: Console, sure: bool, new: bool) -> None:
         if others:
             async with admin.turn():
                 await wait_for(link, admin, others, "kv node join CODE" + " --new" * new)
+
+
+async def _renew(link: CommandSession, *, sure: bool) -> None:
+    """Give this host new keys, name the secrets that only their owner can replace, and wait for the other hosts."""
+    from kvnode.cli.trust import renewal
+    from kvnode.cli.trust.admission import new_keys, wait_for
+    from kvnode.cli.trust.owner_link import link_file
+    from kvnode.cli.trust.stolen_host import secrets_in_backup
+
+    old = await held_by(link)
+    renewal.refuse_foreign_admin(old)
+    others = await _other_nodes(link)
+    key, own, trust = await new_keys(link.client.node, sure=sure)
+    renewal.carry_over(old, trust, key)
+    with link.limit():
+        await link.client.trust.secure(own, trust, replace=True)
+    admin = Admin(link, await renewal.replace_admin(key, old, trust))
+    async with admin.turn():
+        complain(f"{link.client.node} no longer accepts the old keys; the new admin key is in {admin_folder()}")
+        if link_file().exists():
+            complain(f"the owner's new login link is in {link_file()}")
+        complain("the users and their logins are kept; check with kv user list that you know them all")
+        if users := renewal.users_with_keys(old):
+            complain(f"these need new keys, by kv user invite or kv agent install: {', '.join(users)}")
+        for secret in await secrets_in_backup(link.client, trust):
+            complain(f"to renew: {secret.what}; {secret.remedy}")
+        if others:
+            complain("until they have joined, the other hosts still accept the old keys")
+            await wait_for(link, admin, others, "kv node join CODE --new")
 
 
 @command(

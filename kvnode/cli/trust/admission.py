@@ -56,6 +56,11 @@ def issue_key(trust: TrustSet, admin: PrivateKey, kind: str, name: str, value: M
 async def found_cluster(node: str, *, sure: bool, plain: bool = False) -> tuple[PrivateKey, PrivateKey, TrustSet]:
     """Show a new recovery code. Returns the keys of the admin and of the first node, and the set. Writes nothing."""
     refuse_second_admin()
+    return await new_keys(node, sure=sure, plain=plain)
+
+
+async def new_keys(node: str, *, sure: bool, plain: bool = False) -> tuple[PrivateKey, PrivateKey, TrustSet]:
+    """Like :func:`found_cluster`, even if this user has an admin key."""
     recovery = secrets.token_bytes(RECOVERY_BYTES)
     await _show_recovery_code(written(recovery), sure)
     admin, trust = new_cluster(recovery)

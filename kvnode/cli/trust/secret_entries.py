@@ -37,7 +37,7 @@ SUBTREES: Final = {
     Path.parse("@.inbox"): SecretPlace("the IDs of open questions, from which their buttons are derived"),
     Path.parse("@.notify"): SecretPlace("waiting messages with their buttons"),
 }
-FILES: Final = (
+OWN_FILES: Final = (
     SecretPlace(
         "all in its secrets.yaml and KNX keyrings, and the tokens and keys that were entered on the page",
         "replace them at their devices and services",
@@ -50,14 +50,18 @@ FILES: Final = (
         "its broker's TLS key and MQTT password file, if it had them",
         "remove that certificate from your MQTT clients, and set new passwords with kv mqtt user add",
     ),
+)
+"""The secrets in the folders of kvnode's programs, and so in a backup."""
+FILES: Final = (
+    *OWN_FILES,
     SecretPlace("the tokens of programs that ran there, such as Zigbee2MQTT", "replace them with kv user token"),
     SecretPlace("all in the backups that it kept", "treat their hosts as stolen too"),
 )
 ADMIN_FOLDER: Final = SecretPlace(
     "any admin key there, and the owner's link beside it",
-    "run kv cluster admin remove, and in a house kv user remove owner link",
+    "run kv cluster admin remove, and in a house kv user remove owner link, also for link2 and further ones",
 )
-RECOVERY_CODE: Final = SecretPlace("the recovery code", "start again with kv cluster secure --new")
+RECOVERY_CODE: Final = SecretPlace("the recovery code", "replace all keys with kv cluster secure --renew")
 
 _WORDS: Final = r"password|passwd|passphrase|secret|token|authorization|psk|(?:private|network|api|encryption)[_-]?key"
 _NAME: Final = re.compile(rf"(?:{_WORDS})$", re.IGNORECASE)

@@ -1,4 +1,4 @@
-"""Lists what a thief finds on a host, from the places in :mod:`.secret_entries`."""
+"""Lists what a thief finds on a host or in its backup, from the places in :mod:`.secret_entries`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from kvnode.cli.trust.secret_entries import (
     ADMIN_FOLDER,
     FILES,
+    OWN_FILES,
     RECOVERY_CODE,
     SUBTREES,
     SecretPlace,
@@ -35,6 +36,11 @@ async def exposed_secrets(client: Client, trust: TrustSet, host: str) -> list[Se
     report = await visible(client, HEALTH / (host,))
     health = None if report is None else HostHealth.from_value(report.value)
     return [*_passwords(trust), *await _in_tree(client), *_in_files(health)]
+
+
+async def secrets_in_backup(client: Client, trust: TrustSet) -> list[SecretPlace]:
+    """Return the secrets in a host's backup that new keys for the cluster do not replace."""
+    return [*_passwords(trust), *await _in_tree(client), *OWN_FILES]
 
 
 def _passwords(trust: TrustSet) -> Iterator[SecretPlace]:

@@ -16,7 +16,8 @@ from typing import Final
 
 SOURCE: Final = Path("/usr/src/linux-source-6.1.tar.xz")
 NEEDED: Final = tuple(
-    f"linux-source-6.1/{name}" for name in ("drivers/gpio/gpio-sim.c", "drivers/gpio/gpiolib.h", "kernel/irq/irq_sim.c")
+    f"linux-source-6.1/{name}"
+    for name in ("drivers/gpio/gpio-sim.c", "drivers/gpio/gpio-pcf857x.c", "drivers/gpio/gpiolib.h", "kernel/irq/irq_sim.c")
 )
 MODULES: Final = (
     *("fs/netfs/netfs", "fs/fscache/fscache", "fs/configfs/configfs"),
@@ -91,16 +92,18 @@ def download(folder: Path) -> Path:
 
 
 def _build(release: str, folder: Path) -> list[Path]:
-    """irq_sim, of which the kernel's own exports nothing, and gpio-sim."""
+    """irq_sim, of which the kernel's own exports nothing, gpio-sim, and the driver of the PCF8574 with our bus."""
     work = folder / "modules"
     work.mkdir()
     _do("tar", "-xf", str(SOURCE), "--occurrence=1", "--transform=s,.*/,,", *NEEDED, at=work)
     irq_sim = work / "irq_sim.c"
     text = irq_sim.read_text().replace("handle_simple_irq(irq_to_desc(irqnum))", "generic_handle_irq(irqnum)")
     irq_sim.write_text(f'{text}\n#include <linux/module.h>\nMODULE_LICENSE("GPL");\n')
-    (work / "Makefile").write_text("obj-m := irq_sim.o gpio-sim.o\n")
+    (work / "expanders.c").write_bytes(Path(__file__).with_name("expanders.c").read_bytes())
+    names = ("irq_sim", "gpio-sim", "gpio-pcf857x", "expanders")
+    (work / "Makefile").write_text(f"obj-m := {' '.join(f'{name}.o' for name in names)}\n")
     _do("make", "-C", f"/usr/src/linux-headers-{release}", f"M={work}", "modules", at=work)
-    return [work / "irq_sim.ko", work / "gpio-sim.ko"]
+    return [work / f"{name}.ko" for name in names]
 
 
 def _initramfs(modules: Sequence[Path], command: str, folder: Path) -> Path:

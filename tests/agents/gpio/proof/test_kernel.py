@@ -24,9 +24,9 @@ ENV = {
 @pytest.mark.needs("qemu-system-x86_64", "busybox", "gcc", "make", "dpkg-deb")
 @pytest.mark.timeout(1200)
 def test_gpio_sim(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    tests = "tests/agents/gpio/test_board.py"
+    tests = ["tests/agents/gpio/test_board.py", "tests/agents/gpio/proof/on_expanders.py"]
     options = ["-n0", "-v", "--color=no", "-p", "no:cacheprovider", "--timeout=600", "--durations=5"]
-    code, told = guest.run([sys.executable, "-m", "pytest", *options, tests], ENV, tmp_path, timeout_s=1100)
+    code, told = guest.run([sys.executable, "-m", "pytest", *options, *tests], ENV, tmp_path, timeout_s=1100)
     with capsys.disabled():
         sys.stdout.write(f"\n{told}")
     assert code == 0, told
