@@ -111,10 +111,8 @@ class Index:
             self.outline = Outline(self.points.statuses)
         if not self._loaded.is_set() or is_heartbeat:
             return
-        if self.points.revision != revision or (self.outline.scratch, self.outline.openers) != (
-            outline.scratch,
-            outline.openers,
-        ):
+        marks_other_devices = self.outline.scratch != outline.scratch or self.outline.openers != outline.openers
+        if self.points.revision != revision or marks_other_devices:
             self._is_described_anew.set()
         may_concern_any = change.path.is_below(TYPES) or self.outline.differs_in_weeks(outline)
         concerned = {*concerned, *self.outline.changed_timers(outline)}

@@ -94,17 +94,17 @@ def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
 
 def test_a_scene_that_opens_a_door_asks_first(tab, web):
     status = "@.status.agent.rules.doors"
-    opening = {"path": "home.den.guests", "on": True}
-    web.write({"@.about.home.den.guests": {"kind": "switch", "name": "Guests"}, "home.den.guests": False})
+    opening = {"path": "home.den.welcome", "on": True}
+    web.write({"@.about.home.den.welcome": {"kind": "switch", "name": "Welcome"}, "home.den.welcome": False})
     web.write({status: {"agent": "rules/doors", "state": "stopped", "openings": [opening]}})
     page = tab.open()
-    page.get_by_role("switch", name="Guests").click()
+    page.get_by_role("switch", name="Welcome").click()
     expect(page.get_by_role("dialog")).to_contain_text("This may let someone into the house.")
     button(page.get_by_role("dialog"), "Continue").click()
-    web.wait_for("home.den.guests", True)
-    page.get_by_role("switch", name="Guests").click()
-    web.wait_for("home.den.guests", False)
-    paths = (status, "@.about.home.den.guests", "home.den.guests")
+    web.wait_for("home.den.welcome", True)
+    page.get_by_role("switch", name="Welcome").click()
+    web.wait_for("home.den.welcome", False)
+    paths = (status, "@.about.home.den.welcome", "home.den.welcome")
     web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in paths]})
 
 

@@ -17,7 +17,12 @@ from typing import Final
 SOURCE: Final = Path("/usr/src/linux-source-6.1.tar.xz")
 NEEDED: Final = tuple(
     f"linux-source-6.1/{name}"
-    for name in ("drivers/gpio/gpio-sim.c", "drivers/gpio/gpio-pcf857x.c", "drivers/gpio/gpiolib.h", "kernel/irq/irq_sim.c")
+    for name in (
+        "drivers/gpio/gpio-sim.c",
+        "drivers/gpio/gpio-pcf857x.c",
+        "drivers/gpio/gpiolib.h",
+        "kernel/irq/irq_sim.c",
+    )
 )
 MODULES: Final = (
     *("fs/netfs/netfs", "fs/fscache/fscache", "fs/configfs/configfs"),
