@@ -141,19 +141,21 @@ async def restore(console: Console, file: FilePath, user: bool | None, data: Fil
     then names the logins and pairings that are back, and prints a new login link for the owner and the commands that
     start the host as it was.
     """
+    from kvnode.cli.trust.owner_link import link_file
+
     data = data or _configured_data()
     layout, header = _restore_from_pipe(user, data) if file == _PIPE else _restore(file, user, data)
     data = data or layout.data
     _report_access(data)
     steps = _next_steps(layout, header, data)
-    link = None if header.page is None else _new_owner_link(header.page, data)
+    link = link_file().read_text(encoding="utf-8").strip() if link_file().exists() else None
     lines = [printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)]
     if link is not None:
         lines.append(printable(f"then log in at {link}"))
     console.answer({"restored": layout.name, "data": str(data), "next": steps, "link": link}, "\n".join(lines))
 
 
-def _new_owner_link(page: str, data: FilePath) -> str | None:
+def _add_owner_link(page: str, data: FilePath) -> None:
     """Sign a link with the restored admin key, and give it to the node, which does not run yet."""
     from kvnode.cli.trust import owner_link
     from kvnode.cli.trust.admin import can_sign_unattended, is_admin_of, load_admin
@@ -162,19 +164,15 @@ def _new_owner_link(page: str, data: FilePath) -> str | None:
 
     node = Identity.load(data)
     if node is None or not is_admin_of(node.trust) or not any(map(owner_link.is_link, node.trust.names(LOGIN))):
-        return None
-    if not owner_link.link_file().exists():
-        if not can_sign_unattended():
-            complain(
-                "the owner's link is not in a backup; on the running host, kv user token owner LABEL makes one"
-            )
-            return None
-        admin = load_admin()
-        admin.take(node.trust)
-        owner_link.add_link(admin.trust, admin.key, page)
-        admin.save()
-        node.take(admin.trust)
-    return owner_link.link_file().read_text(encoding="utf-8").strip()
+        return
+    if not can_sign_unattended():
+        complain("the owner's link is not in a backup; on the running host, kv user token owner LABEL makes a login")
+        return
+    admin = load_admin()
+    admin.take(node.trust)
+    owner_link.add_link(admin.trust, admin.key, page)
+    admin.save()
+    node.take(admin.trust)
 
 
 def _report_access(data: FilePath) -> None:
@@ -240,6 +238,7 @@ def _restore_from_pipe(user: bool | None, data: FilePath | None) -> tuple[Layout
 def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[Layout, Header]:
     from kvhouse.host.hosts import Layout
     from kvhouse.upkeep import archive
+    from kvnode.cli.trust.owner_link import link_file
     from kvnode.service.install import Places
     from kvnode.service.installation import installer_for
     from kvnode.store.sqlite import FILE_NAME
@@ -260,4 +259,6 @@ def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[
     with tempfile.TemporaryDirectory(prefix=".kv-restore-", dir=beside) as scratch, store_errors():
         archive.restore_backup(file, folders, FilePath(scratch))
     layout.places.make_agents_folder()
+    if (page := archive.read_page(file)) is not None and not link_file().exists():
+        _add_owner_link(page, folders["node"])
     return layout, header

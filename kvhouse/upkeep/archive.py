@@ -207,27 +207,36 @@ class Header(NamedTuple):
     node: str
     is_system: bool
     commands: list[list[str]]
-    page: str | None = None
-    """The address in the owner's link, if a link has been left out."""
 
 
-def read_header(source: FilePath) -> Header:
-    """Read the start of a backup. Raises CliError."""
-    header: Any = None
+def _header_json(source: FilePath) -> Any:
     try:
         with tarfile.open(source) as tar:
             first = tar.next()
             if first is not None and first.name == HEADER and (file := tar.extractfile(first)) is not None:
-                header = json.load(file)
+                return json.load(file)
     except OSError as error:
         raise usage(f"{source}: {(error.strerror or str(error)).lower()}") from None
     except (tarfile.TarError, EOFError, ValueError):
         pass
+    return None
+
+
+def read_page(source: FilePath) -> str | None:
+    """Return the address in the owner's link, if a link has been left out of this backup."""
+    match _header_json(source):
+        case {"page": str(page)}:
+            return page
+    return None
+
+
+def read_header(source: FilePath) -> Header:
+    """Read the start of a backup. Raises CliError."""
+    header = _header_json(source)
     match header:
         case {"format": 1, "node": str(name), "system": bool(system)} if _is_inside(name) and "/" not in name:
             with suppress(msgspec.ValidationError):
-                commands = msgspec.convert(header.get("commands", []), list[list[str]])
-                return Header(name, system, commands, msgspec.convert(header.get("page"), str | None))
+                return Header(name, system, msgspec.convert(header.get("commands", []), list[list[str]]))
         case {"format": int(number)} if number > FORMAT:
             raise usage(f"{source} has format {number}, which needs a newer kvnode")
     raise usage(f"{source} is not a file of kv backup; for one of kv store backup, use kv store restore")

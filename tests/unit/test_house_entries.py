@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import tarfile
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path as FilePath
@@ -34,15 +35,17 @@ from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
 from kvagents.rules.model.state import Debt, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
+from kvhouse.upkeep import archive
 from kvnode.cli.trust.agent_keys import waiting_keys
 from kvnode.client import Reading, connect
 from kvnode.client.rows import decision_row
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
+from kvnode.data.lateness import delay_of, may_act
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.applied import hashes_in
 from kvnode.model.device_model import find_devices
-from kvnode.model.effects import Effect, effects_in
+from kvnode.model.effects import OPENINGS, Effect, effects_in
 from kvnode.model.health import HostHealth
 from kvnode.model.holds import ENDED, MID_RUN, RESTORES, Decision, Intent, Mark, SafetyHold
 from kvnode.model.hosts import Standing
@@ -350,6 +353,24 @@ def test_a_safety_hold_and_what_follows_it() -> None:
     assert (hold.holder, hold.then, hold.entry()) == ("rules/house.leak", {P("home.main.set"): False}, entry)
     decision = Decision.from_record(record)
     assert (decision.afterwards, decision.value()) == (False, record)
+
+
+def test_the_values_that_open_an_entrance() -> None:
+    (status,) = values_in("openings.jsonl").values()
+    opening = Effect("rules/house.welcome", "home.scenes.welcome", (("home.door.lock", False),), on=True)
+    assert effects_in(status[OPENINGS]) == [opening]
+
+
+def test_the_marks_of_late_writes() -> None:
+    authors = authors_in("late-marks.jsonl").values()
+    assert [(delay_of(author), may_act(author)) for author in authors] == [(12.3, True), (7.0, False)]
+
+
+def test_the_header_of_a_backup_without_the_owners_link(tmp_path: FilePath) -> None:
+    with tarfile.open(backup := tmp_path / "attic.tar", "w") as tar:
+        tar.add(FOLDER / "backup-header.json", archive.HEADER)
+    assert archive.read_header(backup) == ("attic", True, [["up", "/etc/house", "--install"]])
+    assert archive.read_page(backup) == "https://attic:27581/"
 
 
 def test_a_door_of_a_relay_and_a_contact() -> None:
