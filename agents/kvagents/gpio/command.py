@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
+from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters, warn
 from kvagents.framework.cli.listing import Report, Rows, listing, watching
-from kvnode.cli.errors import complain
 
 if TYPE_CHECKING:
     from kvagents.gpio.chip import Chip, GpioLine, LineInfo, LineSettings
@@ -40,7 +39,7 @@ async def _opened(name: str) -> AsyncGenerator[Chip]:
     from kvagents.gpio.chip import translating_errors
 
     if warning := ambiguous_chip(name):
-        complain(warning)
+        warn(warning)
     with failures_as(click.ClickException, unreachable=(Lost,)), translating_errors(name):
         async with open_chip(name) as chip:
             yield chip

@@ -9,10 +9,9 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed, ask
-from kvnode.client import Client, KvError
+from kvnode.client import Client, Dot, KvError
 from kvnode.client.stray_writes import retract, stray_write
 from kvnode.core.path import Path
-from kvnode.core.ticks import Dot
 from kvnode.model.questions import RESTATE
 from kvnode.model.sources import SOURCES
 
