@@ -344,7 +344,7 @@ class Client:
         if answer.is_reading and not raw:
             from .stray_writes import review
 
-            await review(self, path_of(path), value, written.dot, author or self._author)
+            await review(self, path_of(path), value, written, author or self._author)
         return written
 
     async def delete(

@@ -9,14 +9,13 @@ from typing import Any, Final, NamedTuple, Protocol
 import anyio
 
 from kvnode.core.path import Path
-from kvnode.core.ticks import Dot
 from kvnode.model.hosts import agent_of
 from kvnode.model.questions import ASK, RESTATE
 
 from .advice import warn_once
 from .entries import Entries
 from .errors import KvError
-from .items import Del
+from .items import Del, Written
 from .points import load_commanded, load_meaning
 
 REVIEW_S: Final = 2.0
@@ -50,7 +49,7 @@ async def stray_write(client: Entries, path: Path, command: str) -> StrayWrite |
     return StrayWrite(warning, None if source is None else source.agent)
 
 
-async def retract(client: Entries, path: Path, value: Any, dot: Dot) -> None:
+async def retract(client: Entries, path: Path, value: Any, written: Written) -> None:
     """Delete a stray value at the path of a whole device, which no agent would correct. Raises KvError.
 
     A value that nobody could take for the device's state stays, such as a note.
@@ -64,10 +63,10 @@ async def retract(client: Entries, path: Path, value: Any, dot: Dot) -> None:
         with suppress(Misfit):
             is_state = not isinstance(domain.fit(value), str) or bool(domain.options)
     if is_state:
-        await client.batch([Del(path, frozenset({dot}))])
+        await client.batch([Del(path, frozenset({written.dot}))])
 
 
-async def review(client: _Sender, path: Path, value: Any, dot: Dot, author: str) -> None:
+async def review(client: _Sender, path: Path, value: Any, written: Written, author: str) -> None:
     """Warn if `author` has written to a device's path, and see to it that the true reading shows again."""
     with anyio.move_on_after(REVIEW_S), suppress(KvError):  # the write stands
         stray = await stray_write(client, path, "command() instead of set()")
@@ -75,7 +74,7 @@ async def review(client: _Sender, path: Path, value: Any, dot: Dot, author: str)
             return
         warn_once(stray.warning)
         if stray.agent is None:
-            await retract(client, path, value, dot)
+            await retract(client, path, value, written)
         else:
             question = {"id": secrets.token_hex(8), "call": RESTATE, "arguments": {"paths": [path]}}
             await client.send(ASK / tuple(stray.agent.split("/")), question)

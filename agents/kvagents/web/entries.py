@@ -54,7 +54,7 @@ async def put(request: web.Request, visitor: Visitor) -> web.Response:
         author=request.query.get("author"),
         raw=True,
     )
-    warnings = await stray_writes.review(visitor.kv, {path: (value, written.dot)})
+    warnings = await stray_writes.review(visitor.kv, {path: (value, written)})
     return answer(_row(path, written, warnings), headers={"ETag": f'"{written.dot}"'})
 
 
@@ -105,7 +105,7 @@ async def batch(request: web.Request, visitor: Visitor) -> web.Response:
     ops = await writes_from((await object_in(request)).get("writes"))
     visitor.count_write()
     done = await visitor.kv.batch(ops, ack=ack_of(request), author=request.query.get("author"))
-    puts = {Path(op.path): (op.value, w.dot) for op, w in zip(ops, done, strict=True) if isinstance(op, Put)}
+    puts = {Path(op.path): (op.value, w) for op, w in zip(ops, done, strict=True) if isinstance(op, Put)}
     warnings = await stray_writes.review(visitor.kv, puts)
     return answer({"written": [_row(Path(op.path), w, warnings) for op, w in zip(ops, done, strict=True)]})
 

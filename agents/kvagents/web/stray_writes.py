@@ -9,7 +9,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed, ask
-from kvnode.client import Client, Dot, KvError
+from kvnode.client import Client, KvError, Written
 from kvnode.client.stray_writes import retract, stray_write
 from kvnode.core.path import Path
 from kvnode.model.questions import RESTATE
@@ -18,10 +18,10 @@ from kvnode.model.sources import SOURCES
 RESTATE_S: Final = 2.0
 
 
-async def review(kv: Client, written: Mapping[Path, tuple[Any, Dot]]) -> dict[Path, str]:
+async def review(kv: Client, written: Mapping[Path, tuple[Any, Written]]) -> dict[Path, str]:
     """Return a warning for each written path that belongs to a device, and let the true readings show again.
 
-    `written` has the value and the dot of each write.
+    `written` has the value and the result of each write.
     """
     warnings = {}
     overwritten: dict[str, list[Path]] = {}
