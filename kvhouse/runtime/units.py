@@ -45,7 +45,7 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
         groups,
         of_house=True,
         guests=[layout.folder_of(folder_kind(one), one.name).name for one in shared.values() if one is not node],
-        servers=servers_of(*(one.kind for one in shared.values() if one.name)),
+        servers=servers_of(*(program.kind for program in shared.values() if program.name)),
     )
     found = {unit.file_name: unit.text() + _revision(shared.values())}
     for one in programs.programs.values():

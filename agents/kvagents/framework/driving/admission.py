@@ -102,12 +102,8 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
         if is_known or is_manual_stop or len(device.parts) == 1:
             return None
     ruling = device.safety.ruling
-    if (
-        ruling is not None
-        and command.lease_s is None
-        and not is_known
-        and not device.safety.agrees(part, command.value)
-    ):
+    is_new_command = command.lease_s is None and not is_known
+    if ruling is not None and is_new_command and not device.safety.agrees(part, command.value):
         return ruling.refusal
     return device.choices.refusal if command.is_automatic else None
 

@@ -33,8 +33,9 @@ def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
     part.backing.begin_standing()
     if not part.traits.habits.needs_cause(target.value):
         target.is_due |= part.delivery is not None or part.reports.sent != target.value
-    elif not target.is_due and not part.slots.is_locked and part.delivery and part.delivery.value == target.value:
-        part.delivery.serve(target)  # the door is on its way there
+    elif part.delivery and part.delivery.value == target.value:  # the door is on its way there
+        if not target.is_due and not part.slots.is_locked:
+            part.delivery.serve(target)
     fill(device, part, target)
 
 

@@ -82,8 +82,8 @@ class DeviceAgents:
     def was_chosen_since(self, command: Path, value: Any, since: datetime) -> bool:
         """Return True if the choice in force is newer than `since`, and has left a part at this value."""
         for record in self._of(command):
-            decision = record.decision
-            if decision.choice and record.chosen_at is not None and record.chosen_at > since and decision.goal == value:
+            is_newer = record.chosen_at is not None and record.chosen_at > since
+            if record.decision.choice and is_newer and record.decision.goal == value:
                 return True
         return False
 

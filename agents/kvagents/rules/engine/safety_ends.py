@@ -58,7 +58,9 @@ class SafetyEnds:
         """Return True while the hold of a rule that has ended waits for the agent to record its ``else``."""
         state = running.state
         held = next((write for write in running.rule.writes if write.command == hold.src), None)
-        if held is None or state.active or state.since is None or not self._agents.enforces(hold.src):
+        if held is None or not self._agents.enforces(hold.src):
+            return False
+        if state.active or state.since is None:
             return False
         if held.habits.needs_cause(hold.value) and now - state.since > DOOR_HOLD_OUTLASTS:
             return False
