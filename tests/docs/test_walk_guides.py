@@ -151,6 +151,8 @@ def test_back_up(open_page: Callable[[str], Walk]) -> None:
     spare.type("kv restore attic.tar")
     spare.spawn("kv up house --free-ports").find("( up: )")
     assert spare.run("kv get home.note") == "kept"
+    attic.type("kv cluster secure --renew", "--yes")
+    assert attic.run("kv get home.note") == "kept"
 
 
 def test_automate(open_page: Callable[[str], Walk]) -> None:

@@ -31,11 +31,11 @@ def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
         part.backing.abandon()
         part.received.forget_lease()
     part.backing.begin_standing()
+    may_join_delivery = not target.is_due and not part.slots.is_locked
     if not part.traits.habits.needs_cause(target.value):
         target.is_due |= part.delivery is not None or part.reports.sent != target.value
-    elif part.delivery and part.delivery.value == target.value:  # the door is on its way there
-        if not target.is_due and not part.slots.is_locked:
-            part.delivery.serve(target)
+    elif may_join_delivery and part.delivery and part.delivery.value == target.value:
+        part.delivery.serve(target)  # the door is on its way there
     fill(device, part, target)
 
 

@@ -8,7 +8,7 @@ from kvagents.mqtt.codec import Reason
 
 
 class Drop(NamedTuple):
-    """A dropped client, and the reason. `client` is the id that the client has given, if any, and so is a user's text."""
+    """A dropped client, and the reason. `client` is the id that it has given, if any: a user's text."""
 
     client: str
     peer: str
