@@ -7,14 +7,13 @@ itself imports an old name, and type checkers know only the new ones.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Mapping, Sequence
-from importlib import import_module
-from importlib.machinery import ModuleSpec
-from types import CodeType, ModuleType
-from typing import TYPE_CHECKING, Any, Final, cast
 
+TYPE_CHECKING = False  # the launcher of kv loads this module, and importing typing would double its time
 if TYPE_CHECKING:
-    from importlib.abc import Loader
+    from collections.abc import Callable, Mapping, Sequence
+    from importlib.machinery import ModuleSpec
+    from types import CodeType, ModuleType
+    from typing import Any, Final
 
 MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "kvagents.energy.ems.consumers": (
@@ -361,6 +360,7 @@ CLASSES: Final[Mapping[str, Mapping[str, str]]] = {
 
 def names_of(*modules: str) -> Callable[[str], Any]:
     """A ``__getattr__`` for a package or module that has taken the old name of these `modules`."""
+    from importlib import import_module
 
     def find(name: str) -> Any:
         for module in () if name.startswith("__") else modules:
@@ -382,13 +382,17 @@ class _OldModules:
     ) -> ModuleSpec | None:
         if fullname not in MODULES:
             return None
+        from importlib.machinery import ModuleSpec
+
         is_package = any(name.startswith(f"{fullname}.") for name in MODULES)
-        return ModuleSpec(fullname, cast("Loader", self), is_package=is_package)
+        return ModuleSpec(fullname, self, is_package=is_package)  # type: ignore[arg-type]  # see above
 
     def create_module(self, spec: ModuleSpec) -> None:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
+        from importlib import import_module
+
         first, *others = MODULES[module.__name__]
         if not others and first not in CLASSES and not hasattr(module, "__path__"):
             sys.modules[module.__name__] = import_module(first)  # the very module, so that patching it has an effect

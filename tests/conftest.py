@@ -31,6 +31,7 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci"))
 for _name in [name for name in os.environ if name.startswith(("KV_", "KVNODE_")) or name == "XDG_RUNTIME_DIR"]:
     del os.environ[_name]
 os.environ["KV_COMPOSE_DIR"] = ""  # nor are their containers
+os.environ["KV_HELPER"] = "0"  # a helper would outlive the test; tests/support/warm_kv.py has one that does not
 
 # Tests start thousands of processes. Without cached bytecode, each would compile kvnode again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

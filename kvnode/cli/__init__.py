@@ -6,6 +6,7 @@ options, sessions, output and errors. A plug-in gets these from ``kvagents.frame
 =============== ========================================================================
 folder          job
 =============== ========================================================================
+launcher        Hands a data command to a process that has done the imports
 commands        Defines the commands, one in each file
 arguments       Parses and completes the command line, and hints at what was meant
 connecting      Finds a node, and connects to it

@@ -128,7 +128,7 @@ def _lacks_system_feature(exc: BaseException) -> bool:
 
 
 def _explain(exc: BaseException) -> tuple[Exit, str]:
-    import asyncclick as click  # the shortcut of kv get does without it
+    import asyncclick as click  # programs that only complain do without it
 
     if isinstance(exc, CliError):
         return exc.exit, str(exc)

@@ -39,11 +39,15 @@ async def until_signal(work: Callable[[], Awaitable[None]]) -> signal.Signals | 
             first = first or number
             scope.cancel()
 
-    with anyio.open_signal_receiver(*_not_ignored()) as signals:
-        async with background_tasks() as tasks:
-            tasks.start_soon(listen)
-            with scope:
-                await work()
+    on_ctrl_c = signal.getsignal(signal.SIGINT)
+    try:
+        with anyio.open_signal_receiver(*_not_ignored()) as signals:
+            async with background_tasks() as tasks:
+                tasks.start_soon(listen)
+                with scope:
+                    await work()
+    finally:
+        signal.signal(signal.SIGINT, on_ctrl_c)  # asyncio leaves Python's handler, which raises in any place
     return first
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import anyio
 import pytest
 
+from kvnode.data.system.memory import fullest_group
 from kvnode.node.upkeep import memory_watch
-from kvnode.node.upkeep.memory_watch import LOW_MEMORY, fullest_group, watch_memory
+from kvnode.node.upkeep.memory_watch import LOW_MEMORY, watch_memory
 from kvnode.testing.inprocess import eventually
 from kvnode.testing.served import served_client
 from kvnode.transport.tasks import background_tasks
