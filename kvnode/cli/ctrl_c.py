@@ -68,17 +68,18 @@ def leave_to_program() -> None:
 def before_exit() -> None:
     """Remove the handler, which would print a traceback while Python ends.
 
-    If nothing is left that could block, a late press is ignored, so that the command keeps its exit code.
+    After a press, further ones are held back, so that the command keeps its exit code, unless a thread may still block.
     """
     handler = signal.getsignal(signal.SIGINT)
     if handler is signal.SIG_IGN:
         return
-    if not isinstance(handler, _Handler) or not handler.was_pressed:
+    if not isinstance(handler, _Handler) or not handler.was_pressed or sys.platform == "win32":
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         return
     with suppress(KeyboardInterrupt, OSError):
         sys.stdout.flush()
-    if sys.platform != "win32":
-        signal.setitimer(signal.ITIMER_REAL, 0)
-    may_block = any(not thread.daemon for thread in threading.enumerate() if thread is not threading.main_thread())
-    signal.signal(signal.SIGINT, signal.SIG_DFL if may_block else signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    if any(not thread.daemon for thread in threading.enumerate() if thread is not threading.main_thread()):
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])

@@ -1,13 +1,19 @@
 """What the helper does once, so that no worker repeats it. Whatever is missing here only costs time.
 
 All of it must be the same for every caller: no module named here may read a variable or a user's file when it is
-imported, or draw a random number.
+imported, or keep a random number.
 """
 
 from __future__ import annotations
 
+import tempfile
 from importlib import import_module
 from typing import Final
+
+from kvnode.cli.main import COMMANDS
+from kvnode.data.system import entry_points
+from kvnode.security.certificates import dialler
+from kvnode.security.keys import PrivateKey
 
 from . import DATA_COMMANDS
 
@@ -33,11 +39,6 @@ _IMPORTED_ON_DEMAND: Final = (
 
 def preload() -> None:
     """Import the data commands and all that they usually need."""
-    from kvnode.cli.main import COMMANDS
-    from kvnode.data.system import entry_points
-    from kvnode.security.certificates import dialler
-    from kvnode.security.keys import PrivateKey
-
     for name in DATA_COMMANDS:
         COMMANDS[name].load()
     for name in _IMPORTED_ON_DEMAND:
@@ -45,3 +46,4 @@ def preload() -> None:
     entry_points.installed(entry_points.COMMANDS)
     throwaway = PrivateKey.parse(PrivateKey.generate().pem())
     dialler(throwaway)  # OpenSSL sets itself up at its first use
+    tempfile.tempdir = None  # that has chosen a folder, but each caller has its own TMPDIR
