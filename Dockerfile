@@ -65,7 +65,9 @@ RUN apt-get update \
 RUN groupadd --system --gid 990 kvnode \
     && useradd --system --uid 990 --gid 990 --home-dir /var/lib/kvnode --create-home kvnode \
     && install -d -o kvnode -g kvnode /run/kvnode /var/lib/kvagents
-ENV PATH=/opt/kvnode/bin:$PATH
+# No init process would reap the helper of docker exec kv, and its memory would count against the container's limit.
+ENV PATH=/opt/kvnode/bin:$PATH \
+    KV_HELPER=0
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["kv"]
 

@@ -232,7 +232,7 @@ def compare(checkout: Path | None, rounds: int, folder: Path, stack: ExitStack) 
         runtime.mkdir()
         kinds_of_kv[name] = {"KV_HELPER": "1", "XDG_RUNTIME_DIR": str(runtime)}
     if checkout is not None:
-        kinds_of_kv[str(checkout)] = {"PYTHONPATH": str(checkout.resolve())}
+        kinds_of_kv[str(checkout)] = {"KV_HELPER": "0", "PYTHONPATH": str(checkout.resolve())}
     helper = stack.enter_context(warm_helper(environment(kinds_of_kv[REPEATED]), folder / "repeated"))
     first_folder = folder / f"first/kvnode-helper-{os.geteuid()}"
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, Self
 
 import kvnode
-from kvnode.cli import launcher
+from kvnode.cli.launcher import SWITCH
 from kvnode.cli.processes.ports import free_port as free_port  # re-exported for tests
 from kvnode.data.system.user_folders import COMPOSE_DIR
 
@@ -30,10 +30,11 @@ class ProcessError(Exception):
 
 
 def environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return this process's environment without any kvnode settings, extended by `more`."""
+    """Return this process's environment without kvnode's settings, except ``KV_HELPER``, and with `more`."""
     env = {key: value for key, value in os.environ.items() if not key.startswith(("KVNODE_", "KV_"))}
+    if SWITCH in os.environ:
+        env[SWITCH] = os.environ[SWITCH]
     env[COMPOSE_DIR] = ""
-    env[launcher.SWITCH] = "0"  # a helper would outlive the test
     root = str(Path(kvnode.__file__).parent.parent)
     env["PYTHONPATH"] = os.pathsep.join(filter(None, [root, env.get("PYTHONPATH", "")]))
     return env | (dict(more) if more else {})

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import pickle
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import msgspec
@@ -77,6 +78,19 @@ class FakeClient:
         """Enter these."""
         self.entries |= {r.path: r for r in readings}
         return self
+
+    def save(self, name: Any) -> None:
+        """Write the fields to a file, for another process."""
+        with open(name, "wb") as file:
+            pickler = pickle.Pickler(file)
+            if isinstance(self.fails, errors.KvError):  # its arguments are not those of its constructor
+                pickler.dispatch_table = {type(self.fails): lambda e: (type(e), (e.code, e.message, e.fields))}
+            pickler.dump(replace(self))
+
+    def load(self, name: Any) -> None:
+        """Take over the fields that :meth:`save` has written."""
+        with open(name, "rb") as file:
+            vars(self).update(vars(pickle.load(file)))
 
     def _called(self, *call: Any) -> None:
         self.calls.append(call)

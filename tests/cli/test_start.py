@@ -33,7 +33,7 @@ MOST_MODULES = 110
 """The number of kvnode's own modules for a plain value without a key. Each costs at least 0.1 ms."""
 COMMANDS = (
     "set home.hall.note 1",
-    "--format human get home.hall.note",  # the option keeps the shortcut out
+    "get home.hall.note",
     "list home.hall",
     "watch home --snapshot",
     "delete home.hall.note",

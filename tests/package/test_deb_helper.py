@@ -28,7 +28,7 @@ kv node install --name attic
 KV_HELPER=0 kv set home.temp 21.5
 useradd --create-home --password '*' eva
 echo 'eva ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/eva
-runuser -u eva -- sh -ec 'cd; ssh-keygen -q -N "" -f .ssh/id_rsa; cp .ssh/id_rsa.pub .ssh/authorized_keys'
+runuser -u eva -- sh -ec 'cd; mkdir .ssh; ssh-keygen -q -N "" -f .ssh/id_rsa; cp .ssh/id_rsa.pub .ssh/authorized_keys'
 """
 SSH = "runuser -u eva -- ssh -o StrictHostKeyChecking=accept-new -o LogLevel=error"
 WITH_SPY = "PYTHONPROFILEIMPORTTIME=1"
@@ -98,7 +98,7 @@ def test_a_service_stops_cleanly_although_it_runs_commands_meanwhile(machine: Ma
     machine(f"systemd-run --unit=follower --property=TimeoutStopSec=60 sh -c {shlex.quote(script)}")
     eventually(machine, "journalctl --unit=follower | grep 'up to date'")
     assert machine(f"pgrep -cf {HELPER}") == "2"
-    machine(f"systemctl stop follower; ! systemctl is-failed follower; ! pgrep -af {HELPER}")
+    machine(f"systemctl stop follower; ! systemctl is-failed follower && ! pgrep -af {HELPER}")
     assert machine("kv get home.state") == "stopped"
 
 

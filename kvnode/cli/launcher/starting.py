@@ -100,7 +100,7 @@ def _spawn(helper: Helper, lock_fd: int) -> None:
         os.chdir("/")
         os.posix_spawn(
             helper.interpreter[0],
-            [*helper.interpreter, "-P", "-m", _MODULE],
+            [*helper.interpreter, "-P", "-B", "-m", _MODULE],  # -B: the package may be about to be removed
             helper.variables,
             file_actions=files,
             setsid=True,

@@ -87,6 +87,7 @@ def _take_variables(variables: Mapping[bytes, bytes]) -> None:
     os.environb.clear()
     os.environb.update(variables)
     time.tzset()  # /etc/localtime may have changed
+    sys.dont_write_bytecode = bool(os.environ.get("PYTHONDONTWRITEBYTECODE"))
 
 
 def _take_signals(ignored: Collection[int], blocked: Collection[int]) -> None:

@@ -5,10 +5,8 @@ Those with a fake client pass it to the worker and back in a file. Tests that pa
 
 import inspect
 import os
-import pickle
 import subprocess
 from collections.abc import Iterator
-from dataclasses import replace
 
 import pytest
 
@@ -24,23 +22,21 @@ pytestmark = pytest.mark.proof
 
 USE_FAKE = """
 def use_fake():
-    import pickle
     from contextlib import asynccontextmanager
-    from dataclasses import replace
     from kvnode.cli.connecting import session
+    from tests.cli.fake import FakeClient
 
     open_real = session.open_client
 
     @asynccontextmanager
     async def open_fake(address, timeout_s):
-        with open(os.environ["FAKE"], "rb") as file:
-            fake = pickle.load(file)
+        fake = FakeClient()
+        fake.load(os.environ["FAKE"])
         fake.address, fake.timeout_s = address, timeout_s
         try:
             yield fake
         finally:
-            with open(os.environ["FAKE"], "wb") as file:
-                pickle.dump(replace(fake), file)
+            fake.save(os.environ["FAKE"])
 
     session.open_client = lambda *given: (open_fake if "FAKE" in os.environ else open_real)(*given)
 
@@ -55,16 +51,19 @@ def caller() -> Iterator[User]:
         yield user
 
 
+def is_data_command(words):
+    return any(name in DATA_COMMANDS for name in from_command(list(words))[:1])
+
+
 @pytest.fixture
 def through_worker(caller, kv_here):
     def run(*words, **variables):
-        command = from_command(list(words))
-        if not command or command[0] not in DATA_COMMANDS:
+        if not is_data_command(words):
             return kv_here(*words)
         inherited = {name: os.environ[name] for name in ("KV_NODE", "COLUMNS") if name in os.environ}
         env = caller.env | inherited | variables
         done = subprocess.run([KV, *words], env=env, stdin=subprocess.DEVNULL, capture_output=True, timeout=WAIT_S)
-        assert bool(caller.cold_runs()) == (command[0] == "watch" and "--" in words)
+        assert bool(caller.cold_runs()) == (words[0] == "watch" and "--" in words)
         return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
 
     return run
@@ -90,10 +89,12 @@ class OnFake:
     @pytest.fixture
     def kv(self, fake, through_worker, tmp_path):
         def run(*words):
+            if not is_data_command(words):
+                return through_worker(*words)
             file = tmp_path / "fake.pickle"
-            file.write_bytes(pickle.dumps(replace(fake)))  # its fields, without a session's callback
+            fake.save(file)
             result = through_worker(*words, FAKE=str(file))
-            vars(fake).update(vars(pickle.loads(file.read_bytes())))
+            fake.load(file)
             return result
 
         return run
