@@ -1,7 +1,7 @@
 """What a command costs from the shell, beside etcdctl and another checkout: ``python -m bench.commands [CHECKOUT]``.
 
-Each command runs in a secured house on its socket, and with a user's key over TLS against a secured node. There, etcdctl
-uses TLS and a client certificate too. It has no completion, so Tab is compared with a listing of keys.
+Each command runs in a secured house on its socket, and with a user's key over TLS against a secured node. There,
+etcdctl uses TLS and a client certificate too. It has no completion, so Tab is compared with a listing of keys.
 
 A first call finds no helper. A repeated call is charged with the CPU time of its helper and its worker. The programs
 take turns in every round, so that what else the machine does hits them alike. The other checkout's ``kv`` runs with
@@ -33,7 +33,7 @@ from bench.compare import load_average
 from bench.credentials import provision
 from bench.report import table
 from bench.server import Missing, Server, program
-from bench.warm import KV, used_ms, warm_helper
+from bench.warm import KV, listening, used_ms, warm_helper
 from kvnode.client import Put, connect
 from kvnode.security.identity import Identity
 from kvnode.testing.processes import NodeProcess, environment, free_port
@@ -242,6 +242,8 @@ def compare(checkout: Path | None, rounds: int, folder: Path, stack: ExitStack) 
         for row in COMMANDS:
             calls = dict(calls_of(row, kinds, etcd.get(setting)))
             rows[f"{row}, {setting}"] = measure(calls, rounds, helper, first_folder)
+    if listening(folder / "repeated") != [helper]:
+        raise RuntimeError("the helper has been replaced, so some of its time is missing; run this again")
     others = measure(tools, rounds, helper, first_folder)
 
     names = list(next(iter(rows.values())))

@@ -33,7 +33,7 @@ def listening(folder: Path) -> list[int]:
 
 @contextmanager
 def warm_helper(variables: Mapping[str, str], folder: Path) -> Iterator[int]:
-    """Start the helper for these variables as a user does, by repeating a command. Its socket must be below `folder`."""
+    """Start the helper for these variables as a user does, by repeating a command. Its socket is below `folder`."""
     deadline = time.monotonic() + PATIENCE_S
     while not (pids := listening(folder)):
         if time.monotonic() > deadline:

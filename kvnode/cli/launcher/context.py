@@ -67,7 +67,7 @@ def _private_folder() -> str:
     folder = os.path.abspath(f"{base}/kvnode-helper-{user}")
     if not os.path.lexists(folder):
         os.mkdir(folder, 0o700)
-    found = os.lstat(folder)
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != user or found.st_mode & 0o077:
+    status = os.lstat(folder)
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != user or status.st_mode & 0o077:
         raise PermissionError(f"{folder} is not private")
     return folder

@@ -47,8 +47,8 @@ class Code:
 
 
 def _stamp(path: str | bytes) -> _Stamp:
-    found = os.stat(path)
-    return found.st_ino, found.st_ctime_ns
+    status = os.stat(path)
+    return status.st_ino, status.st_ctime_ns
 
 
 def loaded_files() -> set[str]:

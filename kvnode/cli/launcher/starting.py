@@ -59,7 +59,7 @@ def has_neighbour() -> bool:
             if read(f"/proc/{pid}/cgroup") != groups:
                 continue
             command = read(f"/proc/{pid}/cmdline")  # empty for zombies and the kernel's threads
-            if command and _MODULE.encode() not in command and _namespaces(pid) in (namespaces, None):
+            if command and _MODULE.encode() not in command.split(b"\0") and _namespaces(pid) in (namespaces, None):
                 return True
     return False
 
