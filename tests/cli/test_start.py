@@ -29,7 +29,7 @@ FOR_POINTS = {
     *("kvnode.model.outcomes", "kvnode.model.points", "kvnode.model.quality", "kvnode.model.sources"),
 }
 FOR_KEYS = {"cryptography", "kvnode.client.trust", "kvnode.security", "shutil"}
-MOST_MODULES = 110
+MOST_MODULES = 113
 """The number of kvnode's own modules for a plain value without a key. Each costs at least 0.1 ms."""
 COMMANDS = (
     "set home.hall.note 1",

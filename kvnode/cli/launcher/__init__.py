@@ -2,7 +2,8 @@
 
 Imports are nine tenths of what ``kv get`` costs. As with Mercurial's ``chg``, three processes share the work:
 
-* The **launcher** is the ``kv`` that the user has started. It passes signals on, and ends as its command does.
+* The **launcher** is the ``kv`` that the user has started, see ``kvnode/__main__.py``. It passes signals on, and ends
+  as its command does.
 * The **helper** has imported the data commands, and waits at a socket. It never sees a command, a key or a value.
 * A **worker** is a fork of the helper. It takes the launcher's arguments, variables, folder and open files, runs the
   ordinary command, and ends.
@@ -35,7 +36,6 @@ Every command pays for what this module and the first three import. So they use 
 and the built-in modules behind ``signal`` and ``socket``. Even ``typing`` would cost more than all their work.
 """
 
-import _signal  # type: ignore[import-not-found]  # it has no stubs
 import os
 import sys
 
@@ -47,29 +47,10 @@ IDLE_S = 600
 ACCEPTED = b"!"
 
 
-def launch() -> int:
-    """Have the command in ``sys.argv`` run, and return its exit code."""
-    if _signal.getsignal(_signal.SIGINT) is _signal.default_int_handler:
-        _signal.signal(_signal.SIGINT, _signal.SIG_DFL)  # no traceback
-    if not _suits_worker():
-        return _run_here()
-
-    from .context import Helper
-    from .delegation import NoHelper, delegate
-
-    try:
-        helper = Helper()
-        delegate(helper.socket_path)
-    except NoHelper:
-        pass
-    except OSError:  # no helper could serve this process
-        return _run_here()
-    code = _run_here()
-
-    from .starting import start_if_repeated
-
-    start_if_repeated(helper)  # after the command, which would otherwise compete with the helper's imports
-    return code
+def is_enabled() -> bool:
+    """Return True on Linux, unless the user has switched the helper off."""
+    is_off = os.environ.get(SWITCH, "").strip().lower() in ("0", "false", "no", "off")
+    return sys.platform == "linux" and not is_off
 
 
 def from_command(words: list[str]) -> list[str]:
@@ -77,31 +58,3 @@ def from_command(words: list[str]) -> list[str]:
     while words and words[0].startswith("-"):
         words = words[1:] if "=" in words[0] else words[2:]
     return words
-
-
-def _suits_worker() -> bool:
-    """Return True for Tab and for the data commands, unless they need more than a worker can take over."""
-    if os.environ.get(SWITCH, "").strip().lower() in ("0", "false", "no", "off"):
-        return False
-    if None in (sys.stdin, sys.stdout, sys.stderr):
-        return False
-    if sys.orig_argv[-len(sys.argv) :] != sys.argv:  # not the console script, but python -c or the like
-        return False
-    if os.environ.get("_KV_COMPLETE"):
-        return True
-    words = from_command(sys.argv[1:])
-    if not words or words[0] not in DATA_COMMANDS:
-        return False
-    if words[0] == "watch" and "--" in words:  # it starts programs, which belong in the caller's job
-        return False
-
-    from .terminal import needs_job_control
-
-    names_terminal = any(word.endswith("/dev/tty") for word in words)  # a worker has no controlling terminal
-    return not names_terminal and not needs_job_control()
-
-
-def _run_here() -> int:
-    from kvnode.cli.process import run_command
-
-    return run_command()

@@ -9,6 +9,10 @@ import sys
 from . import ACCEPTED
 from .terminal import needs_job_control
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import NoReturn
+
 PATIENCE_S = 2.0
 """A helper that has not answered after this time hangs."""
 MOST_FILES = 250
@@ -24,7 +28,7 @@ class NoHelper(Exception):
     """No helper has answered at the socket."""
 
 
-def delegate(socket_path: str) -> None:
+def delegate(socket_path: str) -> "NoReturn":
     """Have a worker run the command, and end this process.
 
     Raises NoHelper, or OSError if the command cannot be handed over. It has then not begun.
@@ -101,7 +105,7 @@ class _Worker:
         finally:
             _signal.pthread_sigmask(_signal.SIG_SETMASK, blocked)
 
-    def end_with(self, line: _socket.socket) -> None:
+    def end_with(self, line: _socket.socket) -> "NoReturn":
         """Wait for the worker's end, and end this process likewise. It never raises, or the command would run again."""
         code = _receive(line)
         if code:
