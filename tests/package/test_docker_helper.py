@@ -8,7 +8,6 @@ from contextlib import ExitStack
 import pytest
 
 from tests.package.docker_machines import Machine, Switch, booted_builder
-from tests.package.podman import eventually
 
 pytestmark = [
     pytest.mark.proof,
@@ -29,11 +28,15 @@ def machine() -> Iterator[Machine]:
         builder.sh("docker rm --force node")
 
 
+def repeat_until(machine: Machine, command: str) -> None:
+    machine.sh(f"timeout 120 sh -c 'until {command}; do sleep 0.2; done'")
+
+
 def start_node(machine: Machine, options: str) -> None:
     machine.sh(
         f"docker rm --force node; docker run --detach --name node --network none {options} node node run --name a"
     )
-    eventually(machine.sh, "docker exec node kv status")
+    repeat_until(machine, "docker exec node kv status")
 
 
 def has_helper(machine: Machine) -> bool:
@@ -50,7 +53,7 @@ def test_no_helper_starts_by_default_or_near_the_memory_limit(machine: Machine, 
 def test_a_helper_that_is_switched_on_serves_docker_exec_and_ends_with_its_container(machine: Machine) -> None:
     start_node(machine, "--init --env KV_HELPER=1 --env PYTHONPROFILEIMPORTTIME=1")
     machine.sh(THRICE)
-    eventually(machine.sh, IS_WARM)
+    repeat_until(machine, IS_WARM)
     assert has_helper(machine)
     machine.sh("echo 21.5 | docker exec --interactive node kv set home.temp -")
     assert machine.sh("docker exec node kv get home.temp") == "21.5"
