@@ -57,6 +57,7 @@ class User:
             ["bash", "-c", script],
             env=self.env | variables,
             cwd=self.home,
+            start_new_session=True,  # without the terminal of the tests
             stdin=subprocess.DEVNULL,
             capture_output=True,
             timeout=WAIT_S,
