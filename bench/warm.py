@@ -59,6 +59,8 @@ def workers_of(helper: int) -> list[int]:
 
 def used_ms(helper: int) -> float:
     """Return the CPU time of a helper and all its workers, once they have ended. It is exact to a few ticks."""
+    if not os.path.exists(f"/proc/{helper}"):
+        raise RuntimeError("the helper has ended; has its code changed?")
     while workers_of(helper):
         time.sleep(0.005)
     fields = Path(f"/proc/{helper}/stat").read_text().rpartition(")")[2].split()

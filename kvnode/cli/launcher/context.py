@@ -5,7 +5,7 @@ import stat
 import sys
 
 _STATUS_LINES = (b"Umask", b"Uid", b"Gid", b"Groups", b"Cap", b"NoNewPrivs", b"Seccomp", b"Cpus_allowed", b"Tracer")
-_FILES = ("cgroup", "limits", "oom_score_adj", "loginuid", "attr/current")
+_FILES = ("limits", "oom_score_adj", "loginuid", "attr/current")
 """The last is the label of AppArmor or SELinux."""
 _NAMESPACES = ("cgroup", "ipc", "mnt", "net", "pid", "time", "user", "uts")
 _READ_AT_START = ("PYTHON", "HOME", "LANG", "LC_", "LOCPATH", "TZ", "LD_", "GLIBC_", "SSL", "OPENSSL_", "CRYPTOGRAPHY_")
@@ -36,6 +36,7 @@ def context_of(pid: int) -> list[bytes]:
     """Describe a process's rights, its limits, and its view of the machine. Raises OSError."""
     place = f"/proc/{pid}"
     context = [line for line in read(f"{place}/status").splitlines() if line.startswith(_STATUS_LINES)]
+    context += control_groups(place)
     for name in _FILES:
         try:
             context.append(read(f"{place}/{name}"))
@@ -50,6 +51,11 @@ def context_of(pid: int) -> list[bytes]:
     context.append(b"root %d %d" % (root.st_dev, root.st_ino))
     context.append(b"scheduling %d %d" % (os.sched_getscheduler(pid), os.getpriority(os.PRIO_PROCESS, pid)))
     return context
+
+
+def control_groups(place: str) -> list[bytes]:
+    """Return the groups of a process in ``/proc``, except for roots: a container can add one to all processes."""
+    return [line for line in read(f"{place}/cgroup").splitlines() if not line.endswith(b":/")]
 
 
 def read(path: str) -> bytes:

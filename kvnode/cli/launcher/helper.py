@@ -7,6 +7,7 @@ import os
 import select
 import signal
 import socket
+import stat
 import sys
 import time
 from collections.abc import Iterable
@@ -23,8 +24,8 @@ from .worker import work
 LOOK_S: Final = 2.0
 """How often a helper checks whether it should end."""
 
-_Stamp = tuple[int, int]
-"""A file's inode, and the time of its last change. Unlike the time of modification, no installer can set that."""
+_Stamp = tuple[int, int, int]
+"""A file's inode, its size, and the time of its last change."""
 
 
 class Code:
@@ -36,7 +37,7 @@ class Code:
     def is_older_than(self, start_ns: int) -> bool:
         """Return False if a file has changed since `start_ns`, and so may differ from what was loaded."""
         now_ns = time.time_ns()  # a later time stems from a wrong clock
-        return not any(start_ns <= changed_ns <= now_ns for _, changed_ns in self._stamps.values())
+        return not any(start_ns <= changed_ns <= now_ns for _, _, changed_ns in self._stamps.values())
 
     def is_current(self) -> bool:
         """Return True if no file has been changed, replaced or removed."""
@@ -48,7 +49,9 @@ class Code:
 
 def _stamp(path: str | bytes) -> _Stamp:
     status = os.stat(path)
-    return status.st_ino, status.st_ctime_ns
+    # No installer can set ctime. But it also changes with each further link, which uv makes for other environments.
+    is_linked = status.st_nlink > 1 and stat.S_ISREG(status.st_mode)
+    return status.st_ino, status.st_size, status.st_mtime_ns if is_linked else status.st_ctime_ns
 
 
 def loaded_files() -> set[str]:

@@ -18,7 +18,7 @@ from typing import Final
 from kvnode.data.system.memory import spare_bytes
 
 from . import IDLE_S
-from .context import Helper, read
+from .context import Helper, control_groups, read
 
 MOST_HELPERS: Final = 2
 """For each folder. The oldest makes way for a new one."""
@@ -51,12 +51,12 @@ def has_neighbour() -> bool:
 
     Without one, no further command will come, and a helper would only keep a login session or a namespace alive.
     """
-    groups = read("/proc/self/cgroup")
+    groups = control_groups("/proc/self")
     namespaces = _namespaces("self")
     others = [name for name in os.listdir("/proc") if name.isdigit() and int(name) != os.getpid()]
     for pid in reversed(others):  # the newest are the likeliest
         with suppress(OSError):  # it has ended
-            if read(f"/proc/{pid}/cgroup") != groups:
+            if control_groups(f"/proc/{pid}") != groups:
                 continue
             command = read(f"/proc/{pid}/cmdline")  # empty for zombies and the kernel's threads
             if command and _MODULE.encode() not in command.split(b"\0") and _namespaces(pid) in (namespaces, None):

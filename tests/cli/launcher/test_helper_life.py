@@ -1,5 +1,6 @@
 """When a helper starts, whom it serves, and when it ends."""
 
+import itertools
 import os
 import shutil
 import signal
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from bench.warm import KV, end, listening
+from kvnode.cli.launcher.helper import Code
 from kvnode.data.system.memory import spare_bytes
 from tests.support.nodes import ask, put, wait_for
 from tests.support.warm_kv import WAIT_S, new_user, state_of
@@ -149,6 +151,20 @@ def test_changed_code_is_never_served(newcomer):
     assert newcomer.sh("kv get t.x") == "1\n"
     assert newcomer.cold_runs()
     wait_for(lambda: state_of(helper) == "Z", "the helper ends")
+
+
+def test_a_file_that_environments_share_changes_by_an_edit_and_not_by_a_further_link(tmp_path):
+    module = tmp_path / "module.py"
+    module.write_text("a = 1")
+    os.utime(module, (0, 0))
+    os.link(module, tmp_path / "in-cache")
+    code = Code([str(module)])
+    linked_ns = module.stat().st_ctime_ns
+    names = (tmp_path / f"link-{number}" for number in itertools.count())
+    wait_for(lambda: os.link(module, next(names)) or module.stat().st_ctime_ns != linked_ns, "its ctime changes")
+    assert code.is_current()
+    module.write_text("a = 2")
+    assert not code.is_current()
 
 
 @pytest.mark.proof
