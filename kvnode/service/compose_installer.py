@@ -119,7 +119,7 @@ class ComposeInstaller(Installer):
     def plan(self, service: Service, *, start: bool, hints: Sequence[str] = ()) -> InstallPlan:
         """Plan the command of an agent or a server."""
         command = (_file_of(self.places, service.unit), compose.command_text(service.words))
-        ordering = how_to_outlast(servers_of(service.kind) if service.name else (), "docker.service")
+        ordering = how_to_outlast(servers_of(service.kind) if service.name else (), "docker")
         return InstallPlan([command], [], [*hints, *ordering, self.how_to_enable([service.folder])])
 
     def remove(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:

@@ -79,7 +79,7 @@ class SystemdInstaller(Installer):
         )
         if self.places.user:
             hints = ["loginctl enable-linger: lets it run while you are not logged in", *hints]
-            hints += how_to_outlast(unit.servers, "user@.service")
+            hints += how_to_outlast(unit.servers, "user@")
         return self._plan(unit, hints, start=start, restart=True)
 
     def _plan(self, unit: Unit | AgentUnit, hints: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:

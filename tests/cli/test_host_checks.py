@@ -256,7 +256,7 @@ def test_a_container_s_owner_is_told_how_docker_stops_before_an_enabled_server(t
     enabled = tmp_path / "units/multi-user.target.wants"
     enabled.mkdir(parents=True)
     (enabled / "owserver.service").touch()
-    [command] = how_to_outlast(servers_of("onewire", "knx", "mqtt"), "docker.service")
+    [command] = how_to_outlast(servers_of("onewire", "knx", "mqtt"), "docker")
     subprocess.run(command.replace("sudo ", "").replace("systemctl", "true"), shell=True, check=True)
     assert (tmp_path / "units/docker.service.d/after-owserver.conf").read_text() == "[Unit]\nAfter=owserver.service\n"
-    assert how_to_outlast(servers_of("onewire"), "docker.service") == []
+    assert how_to_outlast(servers_of("onewire"), "docker") == []

@@ -35,7 +35,7 @@ def test_all_of_them_go_together():
         f"home.{room}.lamp": "light" for room in ("hall", "stairs", "porch", "living_room", "bedroom", "den", "office")
     }
     others = {"home.bedroom.alarm": "time_of_day", "home.bedroom.window": "open", "home.entrance.battery": "battery"}
-    assert len(RULES) == 42
+    assert len(RULES) == 43
     assert problems(RULES, about={**lamps, **others, "home.den.lamp.brightness": "brightness"}) == []
 
 

@@ -37,7 +37,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
         [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False, None],
     ),
-    (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, [], None]),
+    (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, [], None, None]),
     (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9]),
     (p.Status(7), [72, 7]),
     (p.GcExplain(7, ("a",)), [73, 7, ["a"]]),
