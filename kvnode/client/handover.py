@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import HANDOVER, AnyRequest
-from kvnode.data.lateness import LATE
+from kvnode.codec.client_messages import LATE
 
 MOST_REMEMBERED: Final = 10_000
 

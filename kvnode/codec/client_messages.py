@@ -32,6 +32,8 @@ PROTOCOL_MIN: Final = 1
 PROTOCOL_MAX: Final = 1
 REQUESTS_OF_0_1: Final = 80
 """The highest request tag of release 0.1, whose hello does not state it."""
+LATE: Final = " [late "
+"""In an author, it begins the time for which an event or a write was held up."""
 TOTALS: Final = "totals"
 """A client's feature: it wants each counter as one entry."""
 TOKENS: Final = "tokens"

@@ -10,11 +10,12 @@ import math
 import re
 from typing import Final
 
+from kvnode.codec.client_messages import LATE
+
 PROMPT_S: Final = 1.0
 """A shorter delay is not marked."""
 TOO_LATE_S: Final = 60.0
 """An event that was held up this long still counts as a reading, but must not act."""
-LATE: Final = " [late "
 AGAIN: Final = " [again]"
 """Marks an event that is sent again, although it may have arrived. It must not act a second time."""
 _DELAY: Final = re.compile(r" \[late (\d{1,10}\.\d) s\]")

@@ -28,6 +28,7 @@ from kvagents.framework import (
     Output,
     Plan,
     Problem,
+    applicable,
     as_path,
     attribute_path,
     from_celsius,
@@ -40,7 +41,6 @@ from kvagents.framework import (
     read_turn,
     src_below,
 )
-from kvagents.framework.planning.attributes import applicable
 from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, What, family_of, is_readable
 from kvnode.core.path import Path, PathError
 from kvnode.data.text.host_port import split_host

@@ -17,6 +17,7 @@ from kvagents.framework import (
     Output,
     Plan,
     Problem,
+    applicable,
     not_configured,
     read_converter,
     read_input,
@@ -24,7 +25,6 @@ from kvagents.framework import (
     read_rules,
     shown,
 )
-from kvagents.framework.planning.attributes import applicable
 from kvagents.framework.toolbox.counter import check_reversible
 from kvagents.satellite.layout import Wiring, encode
 from kvnode.core.path import Path

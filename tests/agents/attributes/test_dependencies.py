@@ -14,7 +14,7 @@ NOT_IN_THE_PLAN = {
     "esphome": "announced domain",  # they count once the board has described itself
     "hass": "area_id device_id hass_name hass_unit members",  # for imports, and for groups with adopted members
     "inv": "kind",  # its only value is the default
-    "knx": "unit setpoints",  # the kind implies one, and the other is for imports
+    "knx": "unit setpoints scale offset digits",  # implied by the kind; for imports; for a light's parts with numbers
     "modbus": "type",  # a coil is a bit anyway
     "mqtt": "entity_id",  # for imports
     "rules": "in",  # these rules name their values in full

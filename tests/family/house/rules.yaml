@@ -18,6 +18,7 @@ rules:
     level: safety
     while: home.cellar_leak
     do: {home.water_main: false}
+    else: {home.water_main: false}
   leak_message:
     while: home.cellar_leak.moisture
     do: {event: {home.notify: Water in the cellar}}

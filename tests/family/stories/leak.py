@@ -14,7 +14,17 @@ def story(home: Family) -> None:
     until(lambda: any("Water in the cellar" in message for message in home.phone.messages), "the message")
 
     assert "leak" in home.kv("set", "home.water_main.switch", "true", code=OVERRULED)
+    home.kv("set", "home.water_main.switch", "false")  # it agrees with the hold
     home.check()
 
     home.zigbee["Cellar leak"].sense(False)
-    home.check({"Cellar leak": False, "Water main": True})
+    home.check({"Cellar leak": False})  # mopping the floor does not open the main
+    open_the_main(home)
+
+
+def open_the_main(home: Family) -> None:
+    """It stays shut when its hold ends, until a person opens it."""
+    until(lambda: "water_main" not in home.kv("holds"), "the end of the hold")
+    assert home.kv("get", "home.water_main.switch").strip() == "false"
+    home.kv("set", "home.water_main.switch", "true")
+    home.check({"Water main": True})

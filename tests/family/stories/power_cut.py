@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.failover.lan import until
 from tests.failover.tour import standing_of
 from tests.family.family import Family
+from tests.family.stories.leak import open_the_main
 from tests.family.views import UNSURE, Tree, kv
 
 
@@ -34,4 +35,5 @@ def story(home: Family) -> None:
 
     home.kv("release", "home.stairs_lamp")
     home.zigbee["Cellar leak"].sense(False)
-    home.check({"Stairs lamp": False, "Cellar leak": False, "Water main": True})
+    home.check({"Stairs lamp": False, "Cellar leak": False})
+    open_the_main(home)

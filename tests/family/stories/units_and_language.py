@@ -9,6 +9,7 @@ from functools import partial
 from tests.agents.web.house import button
 from tests.failover.lan import until
 from tests.family.family import Family
+from tests.family.stories.leak import open_the_main
 from tests.family.stories.no_terminal import RADIATOR, Visit, rule_is_running
 from tests.support.browser import Tab, expect
 
@@ -117,6 +118,7 @@ def german(home: Family, owner: Visit) -> None:
     until(lambda: "false" in home.kv("get", "home.water_main"), "the closed valve")
     owner(be_refused)
     home.zigbee["Cellar leak"].sense(False)
+    open_the_main(home)
     home.kv("delete", "home.oven_light")
     home.kv("set", "agent.notify.house.phone", '{"webhook": "http://10.77.0.100:8080/", "after": 1}')
     until(lambda: "Der Regel „Night“ fehlt Ofen" in str(home.phone.messages), "the message in German")

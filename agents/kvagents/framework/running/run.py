@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import logging
-import math
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
@@ -23,7 +22,7 @@ from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
 from kvagents.framework.running.late_key import run_with_key
 from kvagents.framework.running.server import Launch, first_node
-from kvnode.client import KvError, Options, connect, parse_address
+from kvnode.client import Client, KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in
 from kvnode.core.path import Path
 
@@ -79,7 +78,7 @@ async def serve(
             if not overrides:  # writing those waits too, and logs why
                 await first_node(kv)
             here = partial(_name_of_node, addresses[0], author, identity)
-            local_node = partial(_local_node, addresses, here)
+            local_node = partial(_local_node, kv, addresses, here)
             new_agent = partial(Agent, kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(report_health, kv)
@@ -106,11 +105,14 @@ async def _run_under_name(agent: Agent[Any], machine_name: MachineName) -> None:
     log.info("starting over, because the machine's name in the cluster has changed", extra={"was": machine_name.name})
 
 
-async def _local_node(addresses: Sequence[str], here: Callable[[], Awaitable[str]]) -> str | None:
-    """Return the name of the first node, if it runs on this machine."""
-    if parse_address(addresses[0]).is_loopback:
-        with anyio.move_on_after(FALLBACK_S if len(addresses) > 1 else math.inf):
-            return await here()
+async def _local_node(kv: Client, addresses: Sequence[str], here: Callable[[], Awaitable[str]]) -> str | None:
+    """Return the name of the first node, if it runs on this machine. If it is the only one, `kv` is connected to it."""
+    if not parse_address(addresses[0]).is_loopback:
+        return None
+    if len(addresses) == 1:
+        return await first_node(kv)
+    with anyio.move_on_after(FALLBACK_S):
+        return await here()
     return None
 
 

@@ -19,7 +19,7 @@ export { explained };
  *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string, id?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
  *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number, step?: number,
- *   part: string, isEvent: boolean, letsIn: boolean, asksFirst: boolean, isForAdults: boolean, isSiren: boolean,
+ *   part: string, isEvent: boolean, letsIn: boolean, opensOn: any[], asksFirst: boolean, isForAdults: boolean, isSiren: boolean,
  *   isGroup: boolean, shown?: import("./units.js").Shown}} About `unit` is that of the stored value, which people may be `shown` in another.
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
  * @typedef {{quality: Quality, reason: string}} Verdict
