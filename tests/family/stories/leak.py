@@ -20,6 +20,7 @@ def story(home: Family) -> None:
     home.zigbee["Cellar leak"].sense(False)
     home.check({"Cellar leak": False})  # mopping the floor does not open the main
     open_the_main(home)
+    home.check({"Water main": True})
 
 
 def open_the_main(home: Family) -> None:
@@ -27,4 +28,3 @@ def open_the_main(home: Family) -> None:
     until(lambda: "water_main" not in home.kv("holds"), "the end of the hold")
     assert home.kv("get", "home.water_main.switch").strip() == "false"
     home.kv("set", "home.water_main.switch", "true")
-    home.check({"Water main": True})

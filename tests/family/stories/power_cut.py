@@ -37,3 +37,4 @@ def story(home: Family) -> None:
     home.zigbee["Cellar leak"].sense(False)
     home.check({"Stairs lamp": False, "Cellar leak": False})
     open_the_main(home)
+    home.check({"Water main": True})
