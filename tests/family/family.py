@@ -82,6 +82,11 @@ class Family:
         (self._files / name).write_text(text)
         self.kv("apply", self._files, "--yes")
 
+    def keep_out_of_apple_home(self, *paths: str) -> None:
+        """Exclude values in the main file. The next :meth:`apply` takes that along."""
+        file = self._files / "house.yaml"
+        file.write_text(file.read_text().replace("homekit: {", f"homekit: {{exclude: [{', '.join(paths)}], ", 1))
+
     def refusal_of(self, text: str) -> str | None:
         """Return the message with which ``kv plan`` refuses a further file, if it does."""
         draft = self._files / "draft.yaml"

@@ -32,6 +32,7 @@ rules:
 
 def story(home: Family) -> None:
     owner = partial(home.page.on_another_phone, home.owners_login)
+    home.keep_out_of_apple_home("home.welcome", "home.good_night")  # they may unlock the door
     home.apply("children.yaml", ADDITIONS)
     until(lambda: "home.good_night" in home.kv("get", "@.status.agent.rules.house"), "the rules")
     child = partial(home.page.on_another_phone, owner(invite_the_child))

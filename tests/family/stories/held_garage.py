@@ -7,7 +7,7 @@ from tests.family.family import Family
 
 RULE = """
 values:
-  home.car_near: {kind: switch, initial: off}
+  home.car_near: {kind: presence, initial: off}
 rules:
   arrive: {while: home.car_near, do: {home.garage.door: 100}}
 """
