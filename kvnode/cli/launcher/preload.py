@@ -1,4 +1,4 @@
-"""What the helper does once, so that no worker repeats it. Whatever is missing here only costs time.
+"""Does the helper's imports once, so that no worker repeats them. A module that is missing here only costs time.
 
 All of it must be the same for every caller: no module named here may read a variable or a user's file when it is
 imported, or keep a random number.

@@ -80,7 +80,7 @@ class Search:
         self.dialling: Final[set[str]] = set()
         """The members whose hints are being dialled, or whose link the search has made."""
         self.failures: Final[dict[str, str]] = {}
-        """Why there is no link to each member that has announced a new address in the last round."""
+        """The dialling error of each member that has announced a new address in the last round."""
 
     def look(self) -> None:
         """Recheck who is missing, after a change of the links or the members."""
