@@ -1,6 +1,7 @@
 """The code that decides, and the tests that are searched for those which cover it.
 
-With ``MUTANTS=access`` in the environment, that is only the code that decides on access.
+In the environment, ``MUTANTS=access`` selects the code that decides on access, and ``MUTANTS=outputs`` the rules and
+the outputs.
 """
 
 from __future__ import annotations
@@ -28,6 +29,13 @@ ACCESS = (
     "kvnode/security/rights.py",
 )
 
+RULES_AND_OUTPUTS = (
+    "agents/kvagents/framework/driving/*.py",
+    "agents/kvagents/framework/driving/part/*.py",
+    "agents/kvagents/rules/engine/*.py",
+    "agents/kvagents/rules/model/*.py",
+)
+
 DECIDING = (
     # The core and the store
     "kvnode/core/*.py",
@@ -46,11 +54,7 @@ DECIDING = (
     "kvnode/building/election/ranking.py",
     "kvnode/building/election/reachability.py",
     "kvnode/building/election/verdicts.py",
-    # The output machine, and the rules' engine
-    "agents/kvagents/framework/driving/*.py",
-    "agents/kvagents/framework/driving/part/*.py",
-    "agents/kvagents/rules/engine/*.py",
-    "agents/kvagents/rules/model/*.py",
+    *RULES_AND_OUTPUTS,
     # The trial's guard. Its outputs are in `driving`.
     "agents/kvagents/framework/running/trial.py",
     "kvnode/model/trial.py",
@@ -85,6 +89,12 @@ TESTS = (
 )
 
 WORK = ROOT / "build/mutants"
+
+if os.environ.get("MUTANTS") == "outputs":
+    WORK /= "outputs"
+    DECIDING = RULES_AND_OUTPUTS
+    _OF_THE_STORE = ("tests/unit/core/", "tests/unit/store/", "tests/unit/node/", "tests/sim/", "tests/contract/")
+    TESTS = tuple(pattern for pattern in TESTS if not pattern.startswith(_OF_THE_STORE))
 
 if os.environ.get("MUTANTS") == "access":
     WORK /= "access"
