@@ -8,6 +8,7 @@ Examples:
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import sys
@@ -19,16 +20,20 @@ from unittest.mock import patch
 
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import ErrorUpdate, Save
+from kvagents.rules.engine.engine import Engine
 from kvhouse.testing.__main__ import _set_up_worker, generate_any
 from kvhouse.testing.scenario import LawsBroken, play
 from kvnode.codec.peer import Encoder
 from kvnode.core.effects import Send
+from kvnode.core.path import Path as TreePath
 from kvnode.testing.console import command_parser, each_seed, say, seed_range
 from kvnode.testing.sim.host import Process
 from kvnode.testing.sim.run import run
 
 _PORT = re.compile(r"(?<=127\.0\.0\.1):\d+")
 """The kernel picks the ports, and some errors name them."""
+_QUESTION = re.compile(r"\b[0-9a-f]{32}\b")
+"""The ID of a question is secret, so no seed determines it."""
 
 
 def record_cluster(seed: int) -> Iterator[str]:
@@ -48,7 +53,7 @@ def record_cluster(seed: int) -> Iterator[str]:
 
 
 def record_house(seed: int) -> Iterator[str]:
-    """Yield the records and errors of all outputs, what each device was sent and did, and what people saw."""
+    """Yield the records of outputs, the states of rules, what each device was sent and did, and what people saw."""
     lines: list[str] = []
     take_effects = DeviceMachine.effects
 
@@ -57,7 +62,16 @@ def record_house(seed: int) -> Iterator[str]:
         lines.extend(f"{machine.now} {effect}" for effect in effects)
         return effects
 
-    with patch.object(DeviceMachine, "effects", log_effects):
+    take_changed = Engine.changed
+
+    def log_states(engine: Engine) -> list[TreePath]:
+        paths = take_changed(engine)
+        for path in sorted(paths, key=str):
+            state = json.dumps(engine.saved(path), default=str, sort_keys=True)
+            lines.append(f"{path} {_QUESTION.sub('ID', state)}")
+        return paths
+
+    with patch.object(DeviceMachine, "effects", log_effects), patch.object(Engine, "changed", log_states):
         try:
             journal = play(generate_any(seed), seed=seed)
         except LawsBroken as error:
