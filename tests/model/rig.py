@@ -128,14 +128,14 @@ class Rig:
 
     def _on_input(self, name: str) -> None:
         path = Path(("home", name))
-        self._put(path, not self.tree[path].value, trouble=self.tree[path].trouble)
+        self._put(path, not self.tree[path].value, problem=self.tree[path].problem)
 
     def _on_danger(self) -> None:
         self._on_input("danger")
 
     def _on_lose(self, name: str) -> None:
         path = Path(("home", name))
-        self._put(path, self.tree[path].value, trouble="" if self.tree[path].trouble else "lost")
+        self._put(path, self.tree[path].value, problem="" if self.tree[path].problem else "lost")
 
     def _on_pause(self, name: str) -> None:
         rule = self.rules[name]
@@ -215,10 +215,10 @@ class Rig:
                 self._report(point)
         raise RuntimeError("the house does not come to rest")
 
-    def _put(self, path: Path, value: Any, author: str = "mqtt/bus", trouble: str = "") -> None:
+    def _put(self, path: Path, value: Any, author: str = "mqtt/bus", problem: str = "") -> None:
         self.ticks += 1
         self.now += 1e-3
-        self.tree[path] = Fact(value, self.wall, author, trouble, dot=str(self.ticks))
+        self.tree[path] = Fact(value, self.wall, author, problem, dot=str(self.ticks))
         self.engine.on_change(path, self.tree[path], self.wall)
 
     def _command(self, point: Point, value: Any, author: str) -> None:
@@ -234,7 +234,7 @@ class Rig:
 
     def _lose_readings(self) -> None:
         for point in self.points.values():
-            self.tree[point.path] = replace(self.tree[point.path], trouble="lost", is_explained=True)
+            self.tree[point.path] = replace(self.tree[point.path], problem="lost", is_explained=True)
             self.engine.on_change(point.path, self.tree[point.path], self.wall)
 
     # -- the agents --------------------------------------------------------------------------------------------------
@@ -353,7 +353,7 @@ class Rig:
     def key(self) -> str:
         """Describe the state without its times and IDs. Two rigs with one key should have the same future."""
         states = [self.engine.state(rule.path) for rule in self.rules.values()]
-        facts: list[Any] = [(state.active, state.lapsed, state.earlier) for state in states]
+        facts: list[Any] = [(state.active, state.lapsed, state.restore_values) for state in states]
         for point in self.points.values():
             decision, command, last = point.record.decision, point.command, point.record.last
             for want in (state.wants.get(point.path) for state in states):

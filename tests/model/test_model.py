@@ -144,13 +144,13 @@ def test_the_answer_to_one_order(setup, order, value):
     ],
 )
 def test_a_door_that_is_not_where_its_rule_wants_it_is_reported(setup, order, is_reported):
-    codes = [trouble.code for trouble in played(setup, order).engine.troubles().values() if trouble]
+    codes = [error.code for error in played(setup, order).engine.errors().values() if error]
     assert codes == (["not_moved"] if is_reported else [])
 
 
 @pytest.mark.parametrize("setup", ["setpoint:run", "setpoint:flash"])
 def test_a_run_that_is_cut_short_is_reported(setup):
-    codes = [trouble.code for trouble in played(setup, "a power power").engine.troubles().values() if trouble]
+    codes = [error.code for error in played(setup, "a power power").engine.errors().values() if error]
     assert codes == ["missed"]
 
 

@@ -173,7 +173,7 @@ def test_the_states_of_rules():
 def test_a_repeating_rule_and_a_device_class():
     values = values_in("rules-and-classes.jsonl")
     state = State.from_value(values[P("@.rules.house.remind")])
-    assert (state.lost, state.earlier) == (at("12:05"), {P("home.lamp"): False})
+    assert (state.unknown_since, state.restore_values) == (at("12:05"), {P("home.lamp"): False})
     assert state.repeat == PendingSteps("do", (600,), at("12:10"))
     assert Source.from_value(values[P("@.sources.home.garage")]).device_class == "garage"
 
@@ -422,13 +422,13 @@ async def test_an_unchanged_option_does_not_undo_an_edit() -> None:
 def test_what_a_rule_owes_and_what_an_agent_only_remembers() -> None:
     values = values_in("owed.jsonl")
     state = State.from_value(values[P("@.rules.house.night")])
-    assert state.owed == {
+    assert state.debts == {
         P("home.gate.position"): Debt(0, at("12:00"), at("12:02"), 600, Stage.OPEN, at("12:03"), "it is offline"),
         P("home.pump"): Debt(False, at("11:00"), at("11:00"), 0, Stage.SETTLED),
     }
     assert state.interrupted == PendingSteps("do", (1200,), at("12:20"))
-    assert state.shut == {P("home.garage.position")}
-    assert (state.undecided, state.unseen) == ({"while": at("11:58")}, {"while": 90})
+    assert state.shut_doors == {P("home.garage.position")}
+    assert (state.undecided_since, state.unseen_s) == ({"while": at("11:58")}, {"while": 90})
     assert state.value() == values[P("@.rules.house.night")]
 
     status = AgentStatus.from_value(values[P("@.status.agent.mqtt.house")])

@@ -259,7 +259,7 @@ class _House(VirtualHouse):
         path = self.paths.get(subject) or Path(("home", *subject.split(".")))
         two = TWO_STATES.get(domain) if subject.count(".") == 1 else None
         if state == "unavailable":
-            self.tell(path, self.value(path), trouble="lost")
+            self.tell(path, self.value(path), problem="lost")
         elif two is None:
             is_text = domain.endswith(("select", "text")) or not is_number(state)
             self.tell(path, state if is_text else float(state) if "." in str(state) else int(state))

@@ -100,7 +100,7 @@ def test_an_unknown_condition_cancels_the_run() -> None:
     home.set("06:00", "home.key", 2)
     home.until("07:00")
     assert home.log() == []
-    assert home.engine.troubles()[IT] == (
+    assert home.engine.errors()[IT] == (
         "input",
         "the run is cancelled, because a branch is unknown: home.dry is missing",
     )

@@ -36,12 +36,12 @@ def test_an_outage_delays_it_and_does_not_repeat_it():
     home = House({"hall": HALL}, button=0, motion=True)
     home.set("01:00", "home.motion", False)
     for lost, back in (("01:04", "01:07"), ("02:00", "02:10")):
-        home.set(lost, "home.motion", False, trouble="lost")
-        assert "lost" in str(home.engine.troubles())
+        home.set(lost, "home.motion", False, problem="lost")
+        assert "lost" in str(home.engine.errors())
         home.set(back, "home.motion", False)
     home.until("03:00")
     assert home.log() == ["01:07:00 home.lamp = False"]
-    assert list(home.engine.troubles().values()) == [None]
+    assert list(home.engine.errors().values()) == [None]
 
 
 def test_its_time_keeps_its_length_when_the_clock_is_set():

@@ -69,7 +69,7 @@ def test_names_of_the_matching_values():
     home = House({"tell": rule}, about=ROOMS, bath__window=False, den__window=False, den__lamp=True)
     home.set("01:30", "home.den.window", True)
     home.set("02:30", "home.bath.window", True)
-    home.set("03:30", "home.den.window", True, trouble="lost")
+    home.set("03:30", "home.den.window", True, problem="lost")
     home.until("04:00")
     assert home.log() == [
         "02:00:00 home.notify ! den window",
@@ -93,7 +93,7 @@ def test_a_state_repeats_across_a_restart_and_a_dropout():
     home = House({"remind": REMIND}, window=True)
     home.until("00:15")
     home.restart()
-    home.set("00:29:59", "home.window", True, trouble="lost")
+    home.set("00:29:59", "home.window", True, problem="lost")
     home.set("00:30:01", "home.window", True)
     home.set("00:45", "home.window", False)
     home.until("02:00")
@@ -121,7 +121,7 @@ def test_a_change_repeats_until_its_end():
 def test_repetitions_do_not_come_back_after_an_outage():
     home = House({"dim": DIM}, held=False, level=100)
     home.set("01:00", "home.held", True)
-    home.set("01:00", "home.held", True, trouble="lost")
+    home.set("01:00", "home.held", True, problem="lost")
     home.set("01:10", "home.held", True)
     home.set("02:00", "home.held", False)
     home.set("03:00", "home.held", True)
@@ -164,14 +164,14 @@ def test_a_time_from_a_value():
     rule = {"in": "home", "at": "alarm - 20 min", "do": {"lamp": True}}
     home = House({"wake": rule}, about={"home.alarm": "time_of_day"}, alarm="06:30")
     home.set("06:00", "home.alarm", "7:00")
-    home.set("06:39", "home.alarm", "7:00", trouble="stale")
+    home.set("06:39", "home.alarm", "7:00", problem="stale")
     home.set("08:00", "home.alarm", "08:15")  # its time has passed
     home.set("09:00", "home.alarm", at("10:00"))
     home.advance(at("12:00", day=5))
     assert home.log() == ["06:40:00 home.lamp = True", "09:40:00 home.lamp = True"]
-    assert list(home.engine.troubles().values()) == [None]
+    assert list(home.engine.errors().values()) == [None]
     home.tell(Path.parse("home.alarm"), "soon")
-    assert list(home.engine.troubles().values()) == [("no_time", "home.alarm has no time, such as 06:30")]
+    assert list(home.engine.errors().values()) == [("no_time", "home.alarm has no time, such as 06:30")]
 
 
 FLASH = {
@@ -232,7 +232,7 @@ def test_a_delay_without_a_result_cancels_the_run(values):
     home = House({"water": FOR_A_WHILE}, press=0, valve=False, **values)
     home.set("01:00", "home.press", 1)
     assert home.log() == ["01:00:00 home.valve = False"]
-    assert "a delay is unknown" in str(home.engine.troubles())
+    assert "a delay is unknown" in str(home.engine.errors())
 
 
 def test_a_computed_delay_limits_a_wait():

@@ -32,7 +32,7 @@ class Room(VirtualHouse):
         for key in ("down", "up", "stop", "arrow", "down_hold"):
             path = f"home.remote.{key}"
             sources[path] = Source("mqtt/a", P(path), kind="button", event=True, device=PartOf(P("home.remote")))
-            self.engine.on_change(P(path), Fact(trouble="missing", at_rest=False), self.now)
+            self.engine.on_change(P(path), Fact(problem="missing", at_rest=False), self.now)
         shared = {"use": {"level": f"home.{target}.brightness"}, "repeat": "400 ms", "until": "home.remote.stop"}
         rules: dict[str, Any] = {"scene": {"when": "home.scene", "do": {"home.large.brightness": 70}}}
         for key, step in STEPS.items():

@@ -188,10 +188,10 @@ def test_helpers_are_created_once_and_loose_ends_reported(kv: Kv, fake: FakeClie
 def test_an_outage_triggers_nothing(kv: Kv, fake: FakeClient, tmp_path: FilePath, trigger: Any):
     imported(kv, tmp_path, {"group": {"all": ["person.a", "person.b"]}, "automation": SIMPLE | {"triggers": trigger}})
     home = House({"hall": rule(fake)}, person__a=True, person__b=False)
-    home.set("01:00", "home.person.a", True, trouble="lost")
+    home.set("01:00", "home.person.a", True, problem="lost")
     home.set("02:00", "home.person.a", True)
     home.set("03:00", "home.person.a", False)
-    home.set("04:00", "home.person.a", False, trouble="lost")
+    home.set("04:00", "home.person.a", False, problem="lost")
     home.set("05:00", "home.person.a", False)
     assert home.log() == ["03:00:00 home.light.hall_lamp = True"]
 

@@ -137,7 +137,7 @@ def test_an_outage_triggers_the_automation_that_names_it(kv: Kv, fake: FakeClien
     imported(kv, tmp_path, SIMPLE | {"triggers": SIMPLE["triggers"] | {"to": "unavailable", "for": 300}})
     home = house(fake, binary_sensor__pir=False)
     home.set("01:00", "home.binary_sensor.pir", True)
-    home.set("02:00", "home.binary_sensor.pir", True, trouble="lost")
+    home.set("02:00", "home.binary_sensor.pir", True, problem="lost")
     home.until("03:00")
     assert home.log() == ["02:05:00 home.light.hall_lamp = True"]
 

@@ -15,8 +15,8 @@ P = Path.parse
 ALARM = {"in": "home", "while": "open", "do": [{"beep": True}, "10 min", {"siren": True}], "else": {"beep": False}}
 
 
-def trouble(home: House) -> str | None:
-    (found,) = home.engine.troubles().values()
+def error(home: House) -> str | None:
+    (found,) = home.engine.errors().values()
     return found and found[0]
 
 
@@ -32,10 +32,10 @@ def test_a_change_that_arrives_late_triggers_nothing(more, runs):
     for press, complaint in ((1, None), (2, None if runs else "late")):
         home.engine.on_change(P("home.button"), Fact(press, home.now - timedelta(seconds=73)), home.now)
         home.advance(home.now)
-        assert trouble(home) == complaint
+        assert error(home) == complaint
     assert len(home.log()) == runs
     home.set("00:01", "home.button", 3)
-    assert (len(home.log()), trouble(home)) == (1, None)
+    assert (len(home.log()), error(home)) == (1, None)
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_steps_that_have_not_begun_keep_their_time_across_a_restart():
 def test_a_step_that_is_too_late_after_a_restart_is_reported():
     home = House({"alarm": ALARM}, open=True)
     home.restart(at("05:00"))
-    assert (home.log(), trouble(home)) == (["00:00:00 home.beep = True"], "missed")
+    assert (home.log(), error(home)) == (["00:00:00 home.beep = True"], "missed")
 
 
 def test_a_run_that_is_too_late_switches_off_only_what_it_would_have_left_off():
@@ -153,7 +153,7 @@ def test_a_moment_in_a_wrong_month_does_not_silence_a_time(restarts):
     step_clock(home, days=30)
     home.restart(at("06:01")) if restarts else step_clock(home, days=-30)
     home.until("08:00")
-    assert (home.log(), trouble(home)) == (["07:00:00 home.blind = 0"], None)
+    assert (home.log(), error(home)) == (["07:00:00 home.blind = 0"], None)
 
 
 def test_a_small_step_back_does_not_repeat_a_time():
@@ -176,7 +176,7 @@ def test_a_small_step_back_does_not_repeat_a_time():
 )
 def test_three_valued_logic(condition, sink, is_active):
     home = House({"leak": {"in": "home", "while": condition, "do": {"closed": True}}}, sink=sink)
-    assert (bool(home.log()), trouble(home)) == (is_active, "input")
+    assert (bool(home.log()), error(home)) == (is_active, "input")
 
 
 def test_full_paths_in_expressions():
@@ -195,7 +195,7 @@ def test_a_meter_is_no_loop():
     for second in range(1, 300):
         home.now += timedelta(seconds=0.5)
         home.tell(P("home.power"), 12000 * (second % 2), author="modbus/house")
-    assert (home.value(P("home.heater")), set(home.engine.troubles().values())) == (False, {None})
+    assert (home.value(P("home.heater")), set(home.engine.errors().values())) == (False, {None})
 
 
 @pytest.mark.parametrize("more", [{}, {"initially": "wait"}])
@@ -203,10 +203,10 @@ def test_a_sensor_that_returns_with_its_old_value_triggers_nothing(more):
     alert = {"do": {"lamp": True, "event": {"home.notify": "open"}}, "else": {"event": {"home.notify": "shut"}}}
     home = House({"fridge": {"in": "home", "while": "fridge", "for": "3 min", **alert, **more}}, fridge=False)
     home.set("00:01", "home.fridge", True)
-    home.set("00:10", "home.fridge", True, trouble="lost")
+    home.set("00:10", "home.fridge", True, problem="lost")
     assert len(home.log()) == 2
     home.set("00:20", "home.fridge", True)
-    home.set("00:30", "home.fridge", True, trouble="lost")
+    home.set("00:30", "home.fridge", True, problem="lost")
     home.set("00:40", "home.fridge", False)
     assert home.log() == ["00:40:00 home.notify ! shut"]
 
@@ -214,7 +214,7 @@ def test_a_sensor_that_returns_with_its_old_value_triggers_nothing(more):
 def test_a_heater_that_went_off_with_its_sensor_comes_back():
     rule = {"in": "home", "while": "temp < 20", "until": "temp > 22", "do": {"heater": True}, "else": {"heater": False}}
     home = House({"bath": rule}, temp=19)
-    home.set("00:10", "home.temp", 21, trouble="lost")
+    home.set("00:10", "home.temp", 21, problem="lost")
     home.set("00:20", "home.temp", 21)
     assert [done.value for done in home.done] == [True, False, True]
 
@@ -224,7 +224,7 @@ def test_a_rule_that_has_lost_its_sensor_ends_once_its_question_is_over():
     steps = [ask, "10 min or until answered", {"heater": True}]
     home = House({"bath": {"in": "home", "while": "temp < 20", "do": steps, "else": {"heater": False}}}, temp=19)
     home.log()
-    home.set("00:01", "home.temp", 19, trouble="lost")
+    home.set("00:01", "home.temp", 19, problem="lost")
     home.until("00:09")
     assert home.log() == []
     home.until("00:15")
@@ -251,7 +251,7 @@ def test_a_contact_that_chatters_suspends_no_state_rule():
     for number in range(701):
         home.advance(home.now + timedelta(milliseconds=50))
         home.tell(P("home.open"), number % 2 == 0)
-    assert (home.value(P("home.lamp")), trouble(home)) == (True, None)
+    assert (home.value(P("home.lamp")), error(home)) == (True, None)
 
 
 def test_the_trace_says_who_has_set_an_input_and_when():
@@ -272,7 +272,7 @@ def test_the_trace_shows_a_press_that_was_skipped():
 def test_the_trace_names_the_lost_sensor_that_has_ended_a_rule():
     rule = {"in": "home", "while": "temp < 20", "do": {"heater": True}, "else": {"heater": False}}
     home = House({"bath": rule}, temp=19)
-    home.set("00:10", "home.temp", 19, trouble="lost")
+    home.set("00:10", "home.temp", 19, problem="lost")
     home.until("00:20")
     last = home.engine.state(P("agent.rules.house.bath")).runs[0]
     assert last.did == "else"

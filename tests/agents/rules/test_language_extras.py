@@ -46,7 +46,7 @@ def test_a_computed_value_follows_its_inputs_and_goes_with_them():
     }
     home, surplus, plenty = House(rules, pv=1000, load=300), Path.parse("home.surplus"), Path.parse("home.plenty")
     assert (home.value(surplus), home.value(plenty)) == (700, True)
-    home.set("01:00", "home.pv", 1000, trouble="lost")
+    home.set("01:00", "home.pv", 1000, problem="lost")
     assert (home.value(surplus), home.value(plenty)) == (None, False)
     home.set("02:00", "home.pv", 400)
     assert home.value(surplus) == 100
@@ -59,9 +59,9 @@ def test_a_value_cannot_be_computed_from_itself():
 def test_known_gives_a_fallback_but_waits_for_an_agent_that_is_starting():
     rule = {"in": "home", "while": "lux < 20 if known(lux) else true", "do": {"lamp": True}}
     home = House({"hall": rule}, lux=100)
-    home.set("01:00", "home.lux", 100, trouble="unknown")
+    home.set("01:00", "home.lux", 100, problem="unknown")
     assert home.log() == []
-    home.set("02:00", "home.lux", 100, trouble="lost")
+    home.set("02:00", "home.lux", 100, problem="lost")
     assert home.log() == ["02:00:00 home.lamp = True"]
 
 
@@ -71,9 +71,9 @@ def test_a_message_shows_values_and_is_sent_even_if_one_is_lost():
         {"frost": {"in": "home", "when": "bell", "do": {"event": {"home.notify": message}}}}, temp=-2, wind=1.1
     )
     home.send(Path.parse("home.bell"), True)
-    home.set("01:00", "home.temp", -2, trouble="lost")
+    home.set("01:00", "home.temp", -2, problem="lost")
     home.send(Path.parse("home.bell"), True)
-    home.set("02:00", "home.wind", 1.1, trouble="lost")
+    home.set("02:00", "home.wind", 1.1, problem="lost")
     home.send(Path.parse("home.bell"), True)
     texts = ['{"now": -2, "wind": 3.96}', '{"now": unavailable, "wind": 3.96}']
     assert [done.value for done in home.done] == [{"title": "Frost", "message": text} for text in texts]
@@ -100,7 +100,7 @@ def test_a_step_waits_for_a_condition_or_its_time_limit():
     home = House({"fill": {"in": "home", "at": ["07:00", "08:00", "09:00"], "do": steps}}, full=False)
     home.set("07:05", "home.full", True)
     home.set("08:30", "home.full", False)
-    home.set("09:02", "home.full", True, trouble="lost")
+    home.set("09:02", "home.full", True, problem="lost")
     home.until("10:00")
     assert [line[:5] for line in home.log() if line.endswith("False")] == ["07:06", "08:01", "09:21"]
 

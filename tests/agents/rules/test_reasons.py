@@ -28,7 +28,7 @@ def test_else_says_what_has_ended_the_rule(cause: dict[str, str], began: str, en
 def test_so_does_the_rest_of_else_after_a_lost_sensor() -> None:
     rule = PORCH | {"while": "dark", "else": {"event": {"home.notify": "Day"}}}
     home = House({"porch": rule}, "06:00", dark=True)
-    home.set("07:00", "home.dark", True, trouble="lost")
+    home.set("07:00", "home.dark", True, problem="lost")
     home.set("08:00", "home.dark", False)
     assert home.engine.state(ROOT / "porch").runs[0].why == "dark is false"
 
@@ -38,6 +38,6 @@ def test_a_helper_that_the_condition_needs_is_missed_whatever_triggers_the_rule(
     house = House({"alarm": alarm}, about={"home.guests": "switch"}, door=False)
     for clock, is_open in (("01:00", True), ("01:01", False)):
         house.set(clock, "home.door", is_open)
-        assert "home.guests is missing" in house.engine.troubles()[ROOT / ("alarm",)].message
+        assert "home.guests is missing" in house.engine.errors()[ROOT / ("alarm",)].message
     house.set("01:02", "home.guests", False)
-    assert house.engine.troubles()[ROOT / ("alarm",)] is None
+    assert house.engine.errors()[ROOT / ("alarm",)] is None

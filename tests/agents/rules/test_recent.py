@@ -39,13 +39,13 @@ def test_functions_of_a_period(function: str, expected: int, restarts: bool) -> 
     home.set("00:10", "home.temp", 18)
     home.until("00:50")
     assert home.value(RESULT) is None
-    assert home.engine.troubles()[IT] == ("explained", "home.temp is not recorded for the whole period yet")
+    assert home.engine.errors()[IT] == ("explained", "home.temp is not recorded for the whole period yet")
     for clock, value in {"01:20": 24, "01:40": 12, "01:50": 12}.items():
         home.set(clock, "home.temp", value)
         if restarts:
             home.restart(home.now + timedelta(minutes=2))
     home.until("02:00")
-    assert (home.value(RESULT), home.engine.troubles()[IT]) == (expected, None)
+    assert (home.value(RESULT), home.engine.errors()[IT]) == (expected, None)
 
 
 @pytest.mark.parametrize(("back", "expected"), [("02:04", 20), ("02:10", None)])
@@ -53,7 +53,7 @@ def test_a_long_gap_starts_the_record_anew(back: str, expected: int | None) -> N
     down, lost = (computing("mean_over(temp, 1 h)", temp=20) for _ in range(2))
     down.until("02:00")
     down.restart(at(back))
-    lost.set("02:00", "home.temp", 20, trouble="lost")
+    lost.set("02:00", "home.temp", 20, problem="lost")
     lost.set(back, "home.temp", 20)
     assert down.value(RESULT) == lost.value(RESULT) == expected
 
@@ -134,6 +134,6 @@ def test_a_time_within_the_first_period_is_not_reported_as_missed() -> None:
     rule = {"in": "home", "at": "06:00", "if": "max_over(temp, 24 h) > 25", "do": {"valve": True}}
     home = House({"it": rule}, temp=30)
     home.until("23:00")
-    assert (home.engine.troubles()[IT].code, home.log()) == ("explained", [])
+    assert (home.engine.errors()[IT].code, home.log()) == ("explained", [])
     home.advance(at("07:00", day=5))
-    assert (home.engine.troubles()[IT], home.log()) == (None, ["06:00:00 home.valve = True"])
+    assert (home.engine.errors()[IT], home.log()) == (None, ["06:00:00 home.valve = True"])

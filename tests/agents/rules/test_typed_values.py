@@ -79,8 +79,8 @@ def test_a_text_that_was_stored_in_a_switch_is_read_or_reported():
     home = House({"x": {"in": "home", "while": "window", "do": {"ok": True}}}, about=ABOUT, window="closed")
     home.set("01:00", "home.window", "ajar")
     assert home.log() == []
-    (trouble,) = home.engine.troubles().values()
-    assert trouble.message == 'home.window is fault (expected open or closed, not "ajar")'
+    (error,) = home.engine.errors().values()
+    assert error.message == 'home.window is fault (expected open or closed, not "ajar")'
 
 
 def test_a_rule_runs_without_the_action_that_does_not_fit():
@@ -93,10 +93,10 @@ def test_a_rule_runs_without_the_action_that_does_not_fit():
 def test_a_computed_value_is_checked_when_it_is_set():
     home = House({"x": {"in": "home", "when": "word", "do": {"mode": {"expr": "value"}}}}, about=ABOUT, word="")
     home.set("01:00", "home.word", "warm")
-    assert [one.code for one in home.engine.troubles().values()] == ["value"]
+    assert [one.code for one in home.engine.errors().values()] == ["value"]
     home.set("02:00", "home.word", "Comfort")
     assert home.log() == ["02:00:00 home.mode = comfort"]
-    assert list(home.engine.troubles().values()) == [None]
+    assert list(home.engine.errors().values()) == [None]
 
 
 def test_next_goes_round():

@@ -112,9 +112,9 @@ def test_a_condition_reads_the_value_in_force() -> None:
 
 def test_a_broken_week_is_an_error() -> None:
     home = House(FOLLOW, about=ABOUT, heating="mon 06:00 warm")
-    assert "expected a number in °C" in str(home.engine.troubles()[IT])
+    assert "expected a number in °C" in str(home.engine.errors()[IT])
     home.set("01:00", "home.heating", WEEK)
-    assert (home.engine.troubles()[IT], home.log()) == (None, ["01:00:00 home.goal = 17"])
+    assert (home.engine.errors()[IT], home.log()) == (None, ["01:00:00 home.goal = 17"])
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_a_week_with_a_value_that_its_target_cannot_take_switches_nothing_on(rul
     )
     assert "monday 08:00 does not fit" in problem
     home = House({"it": rule}, "07:00", {"home.heating": "week", "home.goal": "switch"}, heating=week)
-    assert 'expected on or off, not "of"' in home.engine.troubles()[IT].message
+    assert 'expected on or off, not "of"' in home.engine.errors()[IT].message
     assert home.log() == []
 
 

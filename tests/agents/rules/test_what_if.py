@@ -72,7 +72,7 @@ def test_a_missed_time_is_made_up_for_within_ten_minutes(back: str, does: list[s
     home.until("12:00")
     assert home.log() == does
     code = None if does else "missed"
-    assert [trouble and trouble[0] for trouble in home.engine.troubles().values()] == [code]
+    assert [error and error[0] for error in home.engine.errors().values()] == [code]
 
 
 # -- new rules -----------------------------------------------------------------------------------------------
@@ -96,23 +96,23 @@ def test_without_an_input_nothing_starts_and_people_see_why():
     home = House({"hall": HALL | {"while": "motion and lux < 20"}}, hall__motion=True)
     home.until("10:00")
     assert home.log() == []
-    assert home.engine.troubles()[ROOT / ("hall",)] == ("input", "home.hall.lux is missing")
+    assert home.engine.errors()[ROOT / ("hall",)] == ("input", "home.hall.lux is missing")
     home.set("11:00", "home.hall.lux", 7)
     assert home.log() == ["11:00:00 home.hall.lamp = True"]
-    assert home.engine.troubles()[ROOT / ("hall",)] is None
+    assert home.engine.errors()[ROOT / ("hall",)] is None
 
 
 @pytest.mark.parametrize(("linger", "off"), [("5 min", "10:05"), ("1 s", "10:01")])
 def test_an_active_rule_ends_when_its_sensor_dies(linger: str, off: str):
     home = House({"hall": HALL | {"linger": linger}}, hall__motion=True)
-    home.set("10:00", MOTION, True, trouble="stale")
+    home.set("10:00", MOTION, True, problem="stale")
     home.until("12:00")
     assert home.log() == ["00:00:00 home.hall.lamp = True", f"{off}:00 home.hall.lamp = False"]
 
 
 def test_frost_protection_stays():
     home = House({"hall": HALL | {"stale": "keep"}}, hall__motion=True)
-    home.set("10:00", MOTION, True, trouble="lost")
+    home.set("10:00", MOTION, True, problem="lost")
     home.until("12:00")
     assert home.log() == ["00:00:00 home.hall.lamp = True"]
 
@@ -120,7 +120,7 @@ def test_frost_protection_stays():
 def test_a_device_that_returns_presses_no_button():
     button = {"in": "home.desk", "when": "button", "do": {"lamp": True}}
     home = House({"button": button}, desk__button=False)
-    home.set("10:00", "home.desk.button", False, trouble="lost")
+    home.set("10:00", "home.desk.button", False, problem="lost")
     home.set("11:00", "home.desk.button", False)
     assert home.log() == []
     home.set("12:00", "home.desk.button", True)
@@ -260,10 +260,10 @@ def test_a_circle_through_another_agents_rules_is_stopped():
     for number in range(1, 2 * MAX_RUNS_A_MINUTE):
         home.tell(Path.parse("home.x.a"), number, author="rules/other.down")
     assert len(home.done) == MAX_RUNS_A_MINUTE
-    (trouble,) = home.engine.troubles().values()
-    assert trouble is not None
-    assert trouble[0] == "loop"
-    assert "up" in trouble[1]
+    (error,) = home.engine.errors().values()
+    assert error is not None
+    assert error[0] == "loop"
+    assert "up" in error[1]
     home.done.clear()
     home.advance(home.now + SUSPENSION + timedelta(minutes=1))
     home.tell(Path.parse("home.x.a"), -5)
@@ -296,7 +296,7 @@ def test_a_chain_of_rules_has_an_end():
     home = House(rules, **{f"x__v{number}": 0 for number in range(len(names) + 1)})
     home.set("10:00", "home.x.v0", 1)
     assert len(home.done) == MAX_CHAIN
-    assert home.engine.troubles()[ROOT / ("r8",)] == (
+    assert home.engine.errors()[ROOT / ("r8",)] == (
         "loop",
         "r1 -> r2 -> r3 -> r4 -> r5 -> r6 -> r7 -> r8 triggered one another: r8 is suspended for 10 minutes",
     )
@@ -307,7 +307,7 @@ def test_a_chain_of_state_rules_has_an_end():
     home = House(rules, **{f"v{n}": False for n in range(MAX_CHAIN + 2)})
     home.set("10:00", "home.v0", True)
     assert len(home.done) == MAX_CHAIN
-    assert home.engine.troubles()[ROOT / (f"r{MAX_CHAIN}",)][0] == "loop"
+    assert home.engine.errors()[ROOT / (f"r{MAX_CHAIN}",)][0] == "loop"
 
 
 # -- clocks --------------------------------------------------------------------------------------------------
@@ -333,7 +333,7 @@ def test_a_pause_ends():
 def test_a_time_during_a_pause_is_neither_run_late_nor_reported(end: str):
     home = House({"blinds": {"at": "07:00", "do": {"home.blind": 0}, "paused": at(end).isoformat()}})
     home.until("13:00")
-    assert (home.log(), home.engine.troubles()[ROOT / ("blinds",)]) == ([], None)
+    assert (home.log(), home.engine.errors()[ROOT / ("blinds",)]) == ([], None)
     home.advance(at("08:00", day=5))
     assert home.log() == ["07:00:00 home.blind = 0"]
 

@@ -5,19 +5,19 @@ part, or if one undoes the other, as "off" does with "60 %". There are three sor
 
 * A *claim* is the bid of an active state rule, one with ``while`` or ``during``. It holds back weaker bids for as long
   as the rule is active.
-* A *loan* is the bid of a rule that has yet to ``restore`` the value.
+* An *override* is the bid of a rule that has yet to ``restore`` the value.
 * A *single* bid is any other. It acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
 
-Claims and single bids are settled as if there were no loans. A loan then *covers* the result, which becomes the value
+Claims and single bids are settled as if there were no overrides. An override then *covers* the result, which becomes the value
 that ``restore`` gives back. For example, with a window rule that borrows the setpoint::
 
-    event                   below the loan      at the device
+    event                   below the override      at the device
     the window opens        21                  8
     the night begins        17                  8
     the window closes       17                  17
 
 An :class:`Arbiter` is a view of the rules' present states, and keeps nothing of its own. ``Running.precedence`` ranks
-claims and loans. ``Want.held`` means that a bid waits for its turn, and is unrelated to hand holds and safety holds.
+claims and overrides. ``Want.held`` means that a bid waits for its turn, and is unrelated to hand holds and safety holds.
 """
 
 from __future__ import annotations
@@ -47,21 +47,21 @@ class Bid:
         return self.running.rule
 
     @property
-    def is_loan(self) -> bool:
+    def is_override(self) -> bool:
         """True if the rule has yet to restore this value. A safety rule borrows nothing."""
         if self.want.is_restored or self.rule.is_safety:
             return False
-        return self.running.borrows(self.write.path)
+        return self.running.overrides(self.write.path)
 
     @property
     def is_claim(self) -> bool:
-        """True for the value of an active state rule, unless that is a loan."""
-        return self.running.state.active and not self.want.is_restored and not self.is_loan
+        """True for the value of an active state rule, unless that is an override."""
+        return self.running.state.active and not self.want.is_restored and not self.is_override
 
     @property
     def is_lasting(self) -> bool:
-        """True for a claim or a loan. Any other bid acts once."""
-        return self.is_loan or (self.running.state.active and not self.want.is_restored)
+        """True for a claim or an override. Any other bid acts once."""
+        return self.is_override or (self.running.state.active and not self.want.is_restored)
 
     @property
     def is_else(self) -> bool:
@@ -127,44 +127,44 @@ class Arbiter:
     """The order among the `bids` for one device. A paused rule keeps its place, but does not move up."""
 
     def __init__(self, bids: Sequence[Bid], now: datetime) -> None:
-        self.bids: Final = [bid for bid in bids if not (bid.want.held and bid.is_paused(now))]
+        self.bids: Final = [bid for bid in bids if not (bid.want.is_waiting and bid.is_paused(now))]
         self._now: Final = now
         self.claims: Final = _strongest([bid for bid in self.bids if bid.is_claim], _precedence, _excludes)
-        self.loans: Final = _strongest([bid for bid in self.bids if bid.is_loan], _precedence, _excludes)
+        self.overrides: Final = _strongest([bid for bid in self.bids if bid.is_override], _precedence, _excludes)
 
     def blocker(self, bid: Bid) -> Bid | None:
-        """Return the claim or loan that holds a bid back."""
+        """Return the claim or override that holds a bid back."""
         if bid in self.claims:
             return None
         for claim in self.claims:
             if _excludes(claim, bid) and _outranks(claim, bid):
                 return claim
-        if bid.is_loan and bid not in self.loans:
-            return next((loan for loan in self.loans if _excludes(loan, bid)), None)
+        if bid.is_override and bid not in self.overrides:
+            return next((override for override in self.overrides if _excludes(override, bid)), None)
         return None
 
     def cover(self, bid: Bid) -> Bid | None:
-        """Return the loan that keeps a bid's value from the device until it is restored."""
-        for loan in self.loans:
-            if loan.running is bid.running or bid.is_loan:
+        """Return the override that keeps a bid's value from the device until it is restored."""
+        for override in self.overrides:
+            if override.running is bid.running or bid.is_override:
                 continue
-            is_borrowed = loan.running.borrows(bid.write.path) or _excludes(loan, bid)
-            gives_way = bid.want.is_restored or _leaves_the_device(bid) or bid.rule.priority <= loan.rule.priority
-            if is_borrowed and gives_way:
-                return loan
+            is_override = override.running.overrides(bid.write.path) or _excludes(override, bid)
+            gives_way = bid.want.is_restored or _leaves_the_device(bid) or bid.rule.priority <= override.rule.priority
+            if is_override and gives_way:
+                return override
         return None
 
     def due(self, ended: Sequence[Bid]) -> list[Bid]:
         """Return the bids whose turn has come: new ones, those that had to wait, and the heirs of `ended` ones."""
         free = [bid for bid in self.bids if self.blocker(bid) is None]
-        return [bid for bid in free if bid.want.held or self._inherits(bid, ended)]
+        return [bid for bid in free if bid.want.is_waiting or self._inherits(bid, ended)]
 
     def _inherits(self, bid: Bid, ended: Sequence[Bid]) -> bool:
         if not bid.is_lasting:
             return False
         for gone in ended:
             gives_back = any(other.running is gone.running and other.want.is_restored for other in self.bids)
-            if gone.conflicts_with(bid) and (bid.is_loan or not gives_back):
+            if gone.conflicts_with(bid) and (bid.is_override or not gives_back):
                 return True
         return False
 
@@ -176,23 +176,23 @@ class Arbiter:
         candidates = []
         for bid in self.bids:
             want = bid.want
-            if want.held or want.postponed is not None or self.cover(bid) is not None:
+            if want.is_waiting or want.postponed is not None or self.cover(bid) is not None:
                 continue
             if _predates_pause(bid, self._now):
                 continue
             if want.replaced is not None and (decided_at is None or decided_at < want.replaced):
                 continue
-            if want.is_wish or bid.is_loan:
+            if want.is_wish or bid.is_override:
                 candidates.append(bid)
         return _strongest(candidates, lambda bid: bid.want.time, _are_rivals)
 
 
 def winners(due: Sequence[Bid]) -> list[Bid]:
     """Choose among bids that are due together. One that `can_wait` goes first, and then the newest."""
-    loans = [bid for bid in due if bid.is_loan]
-    others = [bid for bid in due if bid not in loans]
+    overrides = [bid for bid in due if bid.is_override]
+    others = [bid for bid in due if bid not in overrides]
     chosen = _strongest(others, lambda bid: (bid.can_wait, bid.want.time), _are_rivals)
-    return [*loans, *(bid for bid in others if bid in chosen)]
+    return [*overrides, *(bid for bid in others if bid in chosen)]
 
 
 def _strongest(bids: list[Bid], strength: Callable[[Bid], Any], beats: Callable[[Bid, Bid], bool]) -> list[Bid]:
@@ -223,7 +223,7 @@ def _are_rivals(bid: Bid, other: Bid) -> bool:
 
 
 def _excludes(stronger: Bid, bid: Bid) -> bool:
-    """Return True if a claim or loan leaves no room for a bid. A colour does not keep a lamp from going off."""
+    """Return True if a claim or override leaves no room for a bid. A colour does not keep a lamp from going off."""
     habits = stronger.write.habits
     is_colour = bool(stronger.power) and habits.name != MAIN and not habits.surely_switches
     if is_colour and stronger.write.path != bid.write.path:
@@ -234,7 +234,7 @@ def _excludes(stronger: Bid, bid: Bid) -> bool:
 def _outranks(claim: Bid, bid: Bid) -> bool:
     if bid.is_claim:
         return True
-    if bid.is_loan or (bid.want.is_restored and not bid.rule.is_safety):
+    if bid.is_override or (bid.want.is_restored and not bid.rule.is_safety):
         return claim.rule.priority > bid.rule.priority
     if bid.is_else:
         return _leaves_the_device(bid) or claim.rule.priority >= bid.rule.priority

@@ -239,7 +239,7 @@ def _time_of_choice(decision: Decision, before: _Record | None) -> datetime | No
 
 
 def _is_over(record: _Record, present: Fact) -> bool:
-    if present.trouble == "missing":
+    if present.problem == "missing":
         return True
     last = record.last
     if last is None or last.dot != present.dot or record.decision.busy:

@@ -15,7 +15,7 @@ from kvagents.rules.engine.branches import choose_case
 from kvagents.rules.model.facts import Facts, Unknown
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.footprint import Setting, Undone, is_level
-from kvagents.rules.model.running import UNKNOWN_AGE, Running, Trouble
+from kvagents.rules.model.running import UNKNOWN_AGE, RuleError, Running
 from kvagents.rules.model.state import CONDITION, STEP, State
 from kvagents.rules.parsing.rule import Rule, Step, Write, are_levels
 from kvnode.core.path import Path
@@ -38,8 +38,8 @@ def _follow_declarations(rule: Rule, state: State) -> None:
         setting = state.footprint.get(write.path)
         if setting is None:
             continue
-        if setting.command in state.finish:
-            state.finish[write.command] = state.finish.pop(setting.command)
+        if setting.command in state.undo_values:
+            state.undo_values[write.command] = state.undo_values.pop(setting.command)
         setting.command = write.command
         setting.device = write.device
 
@@ -54,7 +54,7 @@ def _across_edit(running: Running, facts: Facts, now: datetime, *, has_same_shap
         state.lapsed = False
         state.progress = None
     if not has_same_shape:
-        state.taken = _steps_chosen_now(running, facts, now)
+        state.taken_steps = _steps_chosen_now(running, facts, now)
     if state.interrupted is not None:
         state.interrupted = places.after_edit(running, state.interrupted, has_same_shape=has_same_shape)
     if state.progress is not None:
@@ -64,11 +64,11 @@ def _across_edit(running: Running, facts: Facts, now: datetime, *, has_same_shap
     for path, setting in state.footprint.items():
         if path not in kept:
             setting.is_dropped = True
-            state.finish.pop(setting.command, None)
+            state.undo_values.pop(setting.command, None)
             if state.has_withheld(path) and facts[path].value != setting.value:
                 setting.is_temporary = False  # the door has not moved, so nobody has to move it back
-        elif path in rule.borrowed and not setting.is_borrowed and setting.end is not None:
-            state.earlier[path] = setting.end
+        elif path in rule.restored_outputs and not setting.is_override and setting.end is not None:
+            state.restore_values[path] = setting.end
 
 
 def _move_run(running: Running, now: datetime, *, has_same_shape: bool) -> None:
@@ -80,16 +80,16 @@ def _move_run(running: Running, now: datetime, *, has_same_shape: bool) -> None:
         state.progress = None
         if running.rule.is_sequence:
             state.is_edited = False  # its last values would pass for the present ones
-            running.trouble = Trouble(MISSED, "the run was cancelled, because an edit has changed its steps")
+            running.error = RuleError(MISSED, "the run was cancelled, because an edit has changed its steps")
         return
     if moved.due < now < before.due:
         moved = replace(moved, due=now)
         running.run.late_by = UNKNOWN_AGE
     if moved.remaining(running.rule)[0].until is not None:
-        state.undecided[STEP] = now - UNKNOWN_AGE  # the edit may have made it true
+        state.undecided_since[STEP] = now - UNKNOWN_AGE  # the edit may have made it true
     state.progress = moved
     if moved.did == "do" and moved.numbers:
-        state.taken = [number for number in state.taken if number < moved.numbers[0]]
+        state.taken_steps = [number for number in state.taken_steps if number < moved.numbers[0]]
 
 
 def _steps_chosen_now(running: Running, facts: Facts, now: datetime) -> list[int]:
@@ -111,8 +111,8 @@ def _move_delays(running: Running, now: datetime) -> None:
     rule = running.rule
     state = running.state
     ends = {}
-    if state.waits is not None:
-        ends[CONDITION] = state.waits + timedelta(seconds=rule.linger_s if state.active else rule.for_s)
+    if state.delay_began_at is not None:
+        ends[CONDITION] = state.delay_began_at + timedelta(seconds=rule.linger_s if state.active else rule.for_s)
     for key, growth in _rename_marks(rule, state).items():
         mark = state.edges[key]
         if isinstance(mark, datetime):
@@ -120,7 +120,7 @@ def _move_delays(running: Running, now: datetime) -> None:
             ends[key] = mark + growth
     for key, end in ends.items():
         if end <= now:
-            state.unseen[key] = UNKNOWN_AGE.total_seconds()
+            state.unseen_s[key] = UNKNOWN_AGE.total_seconds()
 
 
 def _rename_marks(rule: Rule, state: State) -> dict[str, timedelta]:
@@ -150,12 +150,12 @@ def _writes_kept(running: Running) -> dict[Path, Write]:
 
 def across_trial(rule: Rule, state: State) -> None:
     """Carry a state across a hand-over or a take-back. Its deadlines stay, and its last commands do not."""
-    state.finish = {}
-    state.owed = {}
+    state.undo_values = {}
+    state.debts = {}
     state.forget_undone()
     _rename_marks(rule, state)
     if rule.is_state and state.active:
-        state.wants = {path: replace(want, held=True) for path, want in state.wants.items()}
+        state.wants = {path: replace(want, is_waiting=True) for path, want in state.wants.items()}
         return
     state.wants = {}  # the house may have had other values since
     if not rule.is_state:
@@ -176,14 +176,14 @@ def _from_trace(running: Running) -> None:
     rest = pending.remaining(rule) if pending and pending.did == "do" else ()
     if rule.branches:
         passed = rule.do[: rest[0].number] if rest else rule.do
-        state.taken = [step.number for step in passed if _has_written(step, run.wrote)]
+        state.taken_steps = [step.number for step in passed if _has_written(step, run.wrote)]
     for path, write in places.writes_in_force(running, rest).items():
         if path not in run.wrote:
             continue
         setting = Setting.of(rule, write, run.wrote[path], run.time)
         state.footprint[path] = setting
         want = state.wants.get(path)
-        was_stopped = rest and not state.finish and is_level(rule, write)
+        was_stopped = rest and not state.undo_values and is_level(rule, write)
         if was_stopped and want is not None and want.value != setting.value:
             setting.undone = Undone(setting.value, want.time)
             setting.value = want.value

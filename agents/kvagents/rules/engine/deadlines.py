@@ -54,8 +54,8 @@ def shift(running: Running, step: ClockStep) -> None:
     if step.is_first_setting and running.phase is Phase.STEADY:
         running.phase = Phase.CLOCK_SET
     running.foreign_runs.clear()
-    if state.done is not None and running.done_ahead is not None and running.done_ahead <= now:
-        state.done = max(state.done, running.done_ahead)
+    if state.handled_until is not None and running.done_ahead is not None and running.done_ahead <= now:
+        state.handled_until = max(state.handled_until, running.done_ahead)
         running.done_ahead = None
     running.forget_future(now)
     running.is_dirty = True

@@ -29,16 +29,16 @@ def begin(
     running: Running, key: str, steps: Sequence[Step], delay_s: float, *, began: datetime, age: timedelta, now: datetime
 ) -> datetime:
     """Return the start of the delay before `steps`. Its cause seems to date from `began`, and may have this `age`."""
-    running.state.unseen.pop(key, None)
+    running.state.unseen_s.pop(key, None)
     if must_watch(steps, delay_s, age):
         return now
     unseen_s = round((age - (now - began)).total_seconds())
     if unseen_s > 0:
-        running.state.unseen[key] = unseen_s
+        running.state.unseen_s[key] = unseen_s
     return began
 
 
 def end(running: Running, key: str, ends_at: datetime, now: datetime) -> timedelta:
     """Return at most how long ago a delay would have ended without outages."""
-    unseen = timedelta(seconds=running.state.unseen.pop(key, 0))
+    unseen = timedelta(seconds=running.state.unseen_s.pop(key, 0))
     return now - ends_at + max(unseen, running.unknown_age(ends_at - unseen))

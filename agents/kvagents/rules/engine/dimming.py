@@ -32,6 +32,6 @@ def is_wanted(dimming: Dimming, value: Any, step_from: Callable[[Any], Any], fac
         return True
     is_on = is_lit(dimming.lamp, facts)
     if from_half >= _HALF:
-        return is_on or not any(is_lit(lamp, facts) for lamp in dimming.group if not facts[lamp.level].trouble)
+        return is_on or not any(is_lit(lamp, facts) for lamp in dimming.group if not facts[lamp.level].problem)
     is_below_its_limit = is_number(level) and value > level and step_from(value) == value
     return is_on and not is_below_its_limit

@@ -29,7 +29,7 @@ from kvagents.rules.engine.meetings import question_of
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.facts import Facts, Unknown
 from kvagents.rules.model.footprint import Setting, Undone, is_level, source_of
-from kvagents.rules.model.running import UNKNOWN_AGE, Running, Trouble
+from kvagents.rules.model.running import UNKNOWN_AGE, RuleError, Running
 from kvagents.rules.model.state import PendingSteps, Want
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, Earlier, Send, Step, Write, are_levels
 from kvnode.core.path import Path
@@ -71,7 +71,7 @@ class Interruptions:
         lost_s = (min(now, progress.end) - min(value.time for value in undone.values())).total_seconds()
         if lost_s > max(running.rule.late_s, DEFAULT_LATE_S):
             outputs = ", ".join(map(str, undone))
-            running.trouble = Trouble(MISSED, f"a stop has cut {lost_s / 60:.0f} minutes from the run of {outputs}")
+            running.error = RuleError(MISSED, f"a stop has cut {lost_s / 60:.0f} minutes from the run of {outputs}")
 
     def end_if_late(self, running: Running, now: datetime) -> None:
         """Give up a run whose next step is too late, now that the time is known."""
@@ -89,12 +89,12 @@ class Interruptions:
             self._steps.interrupt(running, now)
             state.forget_undone()
             why = "no time server has said how long the power was off"
-            running.trouble = Trouble(MISSED, f"the run of {', '.join(outputs)} was cut short: {why}")
+            running.error = RuleError(MISSED, f"the run of {', '.join(outputs)} was cut short: {why}")
 
     def _may_be_lost(self, path: Path, setting: Setting) -> bool:
         if not setting.is_temporary:
             return False
-        is_away = self._facts[path].trouble == Quality.LOST
+        is_away = self._facts[path].problem == Quality.LOST
         return is_away or setting.undone is not None or self._outputs.device_agents.has_lost(setting.command)
 
     def take_back(self, running: Running, values: Mapping[Path, Any], now: datetime) -> None:
@@ -109,7 +109,9 @@ class Interruptions:
         progress = running.state.progress
         if progress is None and state.runs:  # an earlier version stored the results of steps that had not begun, too
             waiting = {write.command for write in rule.writes if write.path not in state.runs[0].wrote}
-            state.finish = {command: value for command, value in state.finish.items() if command not in waiting}
+            state.undo_values = {
+                command: value for command, value in state.undo_values.items() if command not in waiting
+            }
         steps = () if progress is None else progress.remaining(rule)
         can_continue = steps and state.runs and not running.suspended_until(now)
         if progress is None or not can_continue:
@@ -133,14 +135,14 @@ class Interruptions:
         """Open an error for the rest of a run. For plain values, it lasts only while their devices differ."""
         why = "the rest of a run was missed while the agent was down"
         if running.rule.is_state or not are_levels(steps):
-            running.trouble = Trouble(MISSED, why)
+            running.error = RuleError(MISSED, why)
             return
         last_acts = {act.path: act for step in steps for act in step.acts}
         undone = tuple(act for act in last_acts.values() if not _is_wanted(act, running.state.wants.get(act.path)))
         self._executor.miss(running, [Step(acts=undone)], due, why)
 
     def _continue(self, running: Running, steps: Sequence[Step], progress: PendingSteps, now: datetime) -> None:
-        finish = running.state.finish
+        finish = running.state.undo_values
         running.run.begin(steps, now, progress.given, frozenset())
         running.run.before = {
             write.path: finish[write.command] for write in running.rule.writes if write.command in finish
@@ -176,12 +178,12 @@ class Interruptions:
         for path, setting in dropped.items():
             del state.footprint[path]
             state.wants.pop(path, None)
-            if setting.is_borrowed and setting.end is not None:
-                setting.end = state.earlier.get(path, setting.end)
+            if setting.is_override and setting.end is not None:
+                setting.end = state.restore_values.get(path, setting.end)
         if state.is_edited and running.is_in_force:
             for write in rule.writes:
-                if write.path in rule.borrowed and write.path not in state.footprint:
-                    state.earlier[write.path] = self._outputs.unborrowed(running, write, now)
+                if write.path in rule.restored_outputs and write.path not in state.footprint:
+                    state.restore_values[write.path] = self._outputs.base_value(running, write, now)
         return dropped
 
     def release(self, running: Running, dropped: Dropped, now: datetime) -> None:
@@ -193,7 +195,7 @@ class Interruptions:
             is_part = any(other.device == setting.device and other.end is not None for other in dropped.values())
             if setting.is_temporary and setting.end is None and not is_part:
                 what = f"{path} stays at {shown(setting.value)}"
-                running.trouble = Trouble(NOT_MOVED, f"{what}: an edit has taken it from the rule, so set it yourself")
+                running.error = RuleError(NOT_MOVED, f"{what}: an edit has taken it from the rule, so set it yourself")
 
     def catch_up(self, running: Running, now: datetime) -> None:
         """Set what an interruption has undone or an edit has changed, once the rule knows that it goes on."""
@@ -250,7 +252,7 @@ class Interruptions:
             elif write.shows_position and not rule.is_safety:
                 writes[path] = write  # it is withheld, with an error for as long as the door differs
             elif write.habits.needs_cause(write.value) and path not in running.state.runs[0].wrote:
-                running.trouble = Trouble(NOT_MOVED, f"{path} was not set, because an edit moves no door")
+                running.error = RuleError(NOT_MOVED, f"{path} was not set, because an edit moves no door")
         return writes
 
     def _waits_behind_person(self, running: Running, write: Write, now: datetime) -> bool:

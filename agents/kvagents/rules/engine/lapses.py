@@ -79,7 +79,7 @@ def _waits_for_inputs(state: State, act: Write | Send) -> bool:
     """Return True for an action of ``else`` that a lost sensor does not justify: an event, or a door's value."""
     if isinstance(act, Send):
         return True
-    return act.habits.needs_cause(state.earlier.get(act.path) if isinstance(act.value, Earlier) else act.value)
+    return act.habits.needs_cause(state.restore_values.get(act.path) if isinstance(act.value, Earlier) else act.value)
 
 
 def _is_set_again(rule: Rule, devices: set[Path], write: Write) -> bool:

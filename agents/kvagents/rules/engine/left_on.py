@@ -80,7 +80,7 @@ def _unfinished(state: State, *, goes_on: bool, is_deleted: bool) -> Iterable[tu
         ends_with_hold = is_held and (is_deleted or goes_on)
         if is_on_trial or ends_with_hold or state.has_withheld(path):
             continue
-        gets_its_end = goes_on or setting.command in state.finish or setting.value == setting.end
+        gets_its_end = goes_on or setting.command in state.undo_values or setting.value == setting.end
         if setting.end is not None and gets_its_end:
             continue
         if setting.is_temporary or setting.value is True or is_held:

@@ -13,7 +13,7 @@ from itertools import takewhile
 from typing import Final
 
 from kvagents.rules.engine.steps import Steps
-from kvagents.rules.model.running import Running, Trouble
+from kvagents.rules.model.running import RuleError, Running
 from kvagents.rules.model.state import SUSPENSION
 from kvnode.core.path import Path
 
@@ -53,9 +53,9 @@ class LoopGuard:
         return False
 
     def _suspend(self, running: Running, why: str, now: datetime) -> None:
-        running.trouble = Trouble("loop", f"{why}: {running.rule.name} is suspended for 10 minutes")
-        running.state.stopped = now + SUSPENSION
-        running.timers.schedule_at = running.state.stopped
+        running.error = RuleError("loop", f"{why}: {running.rule.name} is suspended for 10 minutes")
+        running.state.suspended_until = now + SUSPENSION
+        running.timers.schedule_at = running.state.suspended_until
         running.timers.delay_ends_at = None
         running.timers.clock_at = None
         running.timers.edge_at = None

@@ -35,8 +35,8 @@ def continues_from(rule: Rule, own: State, other: State, started: datetime) -> b
     if not _has_run_unseen(own, other):
         is_first_run = rule.is_state and own.since is None and other.active
         return ran_at < started or is_first_run or question_of(other) is not None
-    has_restored_loan = not own.active and other.active and bool(_borrowed_notes(own, other))
-    return ran_at < started and has_restored_loan
+    has_restored_override = not own.active and other.active and bool(_borrowed_notes(own, other))
+    return ran_at < started and has_restored_override
 
 
 def _has_run_unseen(state: State, other: State) -> bool:
@@ -56,7 +56,7 @@ def undelivered(running: Running, other: State) -> Iterator[tuple[Write, Want]]:
         return
     for write in rule.writes:
         want = other.wants.get(write.path)
-        if want is None or want.is_done or want.held:
+        if want is None or want.is_done or want.is_waiting:
             continue
         if write.is_constant and write.value == want.value and is_level(rule, write):
             yield write, want
@@ -73,8 +73,8 @@ def corrections(running: Running, other: State, started: datetime) -> dict[Path,
             continue
         if write.path in other.runs[0].wrote:
             values[write.path] = other.runs[0].wrote[write.path]
-        elif write.command in own.finish:
-            values[write.path] = own.finish[write.command]
+        elif write.command in own.undo_values:
+            values[write.path] = own.undo_values[write.command]
     return values
 
 
@@ -143,10 +143,10 @@ def _answered_question(own: State, other: State) -> Path | None:
 def _borrowed_notes(own: State, other: State) -> dict[Path, object]:
     """Return the other host's values for ``restore``, where this one has noted the borrowed value itself."""
     notes = {}
-    for path, value in other.earlier.items():
-        loan = other.wants.get(path)
-        if loan is None or loan.is_restored:
+    for path, value in other.restore_values.items():
+        override = other.wants.get(path)
+        if override is None or override.is_restored:
             continue
-        if path in own.earlier and own.earlier[path] in (None, loan.value):
+        if path in own.restore_values and own.restore_values[path] in (None, override.value):
             notes[path] = value
     return notes

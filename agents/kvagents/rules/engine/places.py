@@ -27,7 +27,7 @@ def writes_in_force(running: Running, rest: Sequence[Step]) -> dict[Path, Write]
     """Return the last write to each output that ``do`` has made before its `rest`."""
     rule = running.rule
     if any(step.cases for step in rule.do):
-        return last_writes(step for step in rule.do if step.number in running.state.taken)
+        return last_writes(step for step in rule.do if step.number in running.state.taken_steps)
     return last_writes(rule.do[: rest[0].number] if rest else rule.do)
 
 

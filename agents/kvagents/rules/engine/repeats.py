@@ -11,7 +11,7 @@ from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import gestures
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.facts import Facts, Unknown
-from kvagents.rules.model.running import UNKNOWN_FOR, GestureStart, Running, Trouble
+from kvagents.rules.model.running import UNKNOWN_FOR, GestureStart, RuleError, Running
 from kvagents.rules.model.state import PendingSteps
 
 
@@ -40,7 +40,7 @@ class Repeats:
             state.repeat = PendingSteps("do", (), now + timedelta(seconds=rule.repeat_s))
         if state.repeat is not None and not self._should_continue(running, state.repeat, now):
             state.repeat = None
-        is_about_to_end = state.waits is not None
+        is_about_to_end = state.delay_began_at is not None
         must_wait = running.is_in_doubt or is_about_to_end or running.run.steps
         if state.repeat is None or must_wait:
             return
@@ -68,13 +68,13 @@ class Repeats:
         try:
             is_over = self._facts.is_reached(rule, rule.until, running.began_at(now), now, repeat.given)
         except Unknown as error:
-            running.trouble = Trouble(error.code, str(error))
+            running.error = RuleError(error.code, str(error))
             running.is_in_doubt = True
-            state.lost = state.lost or now
+            state.unknown_since = state.unknown_since or now
             return True
-        if state.lost is not None:
-            is_over |= now - state.lost > UNKNOWN_FOR
-            state.lost = None
-            running.trouble = None
+        if state.unknown_since is not None:
+            is_over |= now - state.unknown_since > UNKNOWN_FOR
+            state.unknown_since = None
+            running.error = None
         was_down = running.was_away and (now - repeat.due).total_seconds() > rule.late_s
         return not is_over and not was_down

@@ -50,7 +50,7 @@ class SafetyEnds:
                 continue
             value = write.value if write.is_constant else None
             if isinstance(write.value, Earlier):
-                value = running.state.earlier.get(write.path)
+                value = running.state.restore_values.get(write.path)
             then.setdefault(write.command, value)
         return replace(hold, then=then)
 
@@ -67,7 +67,7 @@ class SafetyEnds:
         is_awaited = False
         for write in running.rule.devices[held.device]:
             want = state.wants.get(write.path)
-            if want is None or want.held or want.postponed is not None:
+            if want is None or want.is_waiting or want.postponed is not None:
                 continue
             agrees = write.command == hold.src and want.value == hold.value
             can_wait = self._agents.take_wishes(write.command) and not write.needs_cause(want.value)

@@ -28,7 +28,7 @@ from kvagents.rules.engine.repeats import Repeats
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.facts import INPUT_CODES, Facts, Undecided, Unknown
 from kvagents.rules.model.gaps import Gaps
-from kvagents.rules.model.running import UNKNOWN_AGE, UNKNOWN_FOR, Running, Trouble
+from kvagents.rules.model.running import UNKNOWN_AGE, UNKNOWN_FOR, RuleError, Running
 from kvagents.rules.model.state import CONDITION
 from kvagents.rules.parsing.rule import Rule, Step, Write
 from kvnode.core.path import Path
@@ -63,18 +63,18 @@ class StateRules:
         """Act on a condition that has a result."""
         rule = running.rule
         state = running.state
-        state.lost = None
-        if running.trouble is None or running.trouble.code in INPUT_CODES:
-            running.trouble = self._input_trouble(running, now)
+        state.unknown_since = None
+        if running.error is None or running.error.code in INPUT_CODES:
+            running.error = self._input_error(running, now)
         if rule.waits_for_change and state.since is None:
             state.active = wanted
             state.since = now
         if state.lapsed:
             self._on_inputs_back(running, wanted, now)
         if wanted == state.active:
-            state.waits = None
-            if state.unseen:
-                state.unseen = {}
+            state.delay_began_at = None
+            if state.unseen_s:
+                state.unseen_s = {}
             return
         ends_at = self._end_of_delay(running, wanted, now)
         if now < ends_at:
@@ -91,13 +91,13 @@ class StateRules:
         steps = rule.do if wanted else rule.otherwise
         delay_s = rule.for_s if wanted else rule.linger_s
         delay = timedelta(seconds=delay_s)
-        if state.waits is None:
+        if state.delay_began_at is None:
             began = running.condition_changed_at(self._facts, now)
             age = self._age(running, wanted, now)
-            state.waits = delays.begin(running, CONDITION, steps, delay_s, began=began, age=age, now=now)
-        elif delays.must_watch(steps, delay_s, now - state.waits - delay):
-            state.waits = delays.begin(running, CONDITION, steps, delay_s, began=now, age=timedelta(), now=now)
-        return state.waits + delay
+            state.delay_began_at = delays.begin(running, CONDITION, steps, delay_s, began=began, age=age, now=now)
+        elif delays.must_watch(steps, delay_s, now - state.delay_began_at - delay):
+            state.delay_began_at = delays.begin(running, CONDITION, steps, delay_s, began=now, age=timedelta(), now=now)
+        return state.delay_began_at + delay
 
     def _age(self, running: Running, wanted: bool, now: datetime) -> timedelta:
         """Return at most how long ago the rule should have begun to wait, for its start or for its end."""
@@ -120,17 +120,17 @@ class StateRules:
         state.repeat = None
         if is_active:
             if not running.was_away:
-                running.clear_trouble(MISSED)
+                running.clear_error(MISSED)
             state.holder = ""
             self._steps.remember(running, now)
             self._repeats.begin(running, now, {})
         elif not state.lapsed:
             self._outputs.end(running, running.rule.devices)
-        if only is None and state.owed:
-            state.owed = {}
+        if only is None and state.debts:
+            state.debts = {}
         state.active = is_active
         state.since = now
-        state.waits = None
+        state.delay_began_at = None
         running.is_dirty = running.rule.until is not None  # the opposite condition may already hold
         self._steps.start(running, "do" if is_active else "else", why, now, {}, only=only, late_by=late_by)
 
@@ -179,19 +179,19 @@ class StateRules:
         state = running.state
         running.is_in_doubt = True
         running.reason = str(error)
-        running.trouble = Trouble(error.code, str(error))
+        running.error = RuleError(error.code, str(error))
         if isinstance(error, Undecided):
-            state.lost = None  # an agent that is starting has not lost its devices
+            state.unknown_since = None  # an agent that is starting has not lost its devices
             return
         if not state.active or rule.keeps_when_stale:
             return
-        if state.lost is None:
-            state.lost = running.inputs_lost_at(self._facts, now)
-        ends_at = (state.waits or state.lost) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
+        if state.unknown_since is None:
+            state.unknown_since = running.inputs_lost_at(self._facts, now)
+        ends_at = (state.delay_began_at or state.unknown_since) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
         given_up = self._given_up(rule)
         if now < ends_at:
             running.timers.delay_ends_at = ends_at
-        elif QUESTION in running.run.given and not state.finish and not self._has_set(running, given_up):
+        elif QUESTION in running.run.given and not state.undo_values and not self._has_set(running, given_up):
             running.timers.delay_ends_at = now + UNKNOWN_FOR  # ending would only take the question away
         elif self._guard.may_run(running, now):
             state.lapsed = True
@@ -217,7 +217,7 @@ class StateRules:
             if rest:
                 self._steps.reschedule(running, due, now)
             return
-        state.owed = {}
+        state.debts = {}
         self._outputs.end(running, rule.devices.keys() - given_up)
         steps = lapses.steps_held_over(running)
         if any(step.acts for step in steps):
@@ -229,11 +229,11 @@ class StateRules:
         devices = {act.device for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
         return devices | {device for device in rule.devices if len(self._outputs.writers(device)) > 1}
 
-    def _input_trouble(self, running: Running, now: datetime) -> Trouble | None:
+    def _input_error(self, running: Running, now: datetime) -> RuleError | None:
         """Report the inputs that a condition has had to do without."""
         rule = running.rule
         condition = rule.until if running.state.active and rule.until is not None else rule.condition
         if condition is None or running.cause.startswith("during"):
             return None
         doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used), now))
-        return None if doubt is None or isinstance(doubt, Undecided) else Trouble(doubt.code, str(doubt))
+        return None if doubt is None or isinstance(doubt, Undecided) else RuleError(doubt.code, str(doubt))

@@ -30,7 +30,7 @@ from kvagents.rules.engine.tracing import trace
 from kvagents.rules.model.facts import Facts, Unknown
 from kvagents.rules.model.footprint import Undone
 from kvagents.rules.model.gaps import Gaps
-from kvagents.rules.model.running import Running, Trouble
+from kvagents.rules.model.running import RuleError, Running
 from kvagents.rules.model.state import MAX_RUNS, STEP, PendingSteps
 from kvagents.rules.parsing.rule import ANSWER, Earlier, Step, Write, restored_by
 from kvnode.core.path import Path
@@ -89,17 +89,17 @@ class Steps:
         set_again = {act.command for step in certain for act in step.acts if isinstance(act, Write)}
         before = dict(run.before) if run.steps else {}
         old_wants = dict(state.wants)
-        running.clear_trouble(MISFIT)
+        running.clear_error(MISFIT)
         if not rule.undoes_on_restart:
-            state.finish = {}
+            state.undo_values = {}
         self.interrupt(running, now, except_for=set_again)  # undoing those would make them flicker
         if only is None:
-            running.clear_trouble(NOT_MOVED)
+            running.clear_error(NOT_MOVED)
             state.is_edited = False
             state.forget_undone()
         if did == "do" and only is None:
             state.footprint = {}
-            state.taken = []
+            state.taken_steps = []
             state.former_authors = []
             # The last run's values are dropped, apart from those that have just undone it.
             state.wants = {path: want for path, want in state.wants.items() if want is not old_wants.get(path)}
@@ -140,7 +140,7 @@ class Steps:
         try:
             text, steps = choose_case(running.rule, step, list(running.run.steps), running.run.given, self._facts, now)
         except Unknown as error:
-            running.trouble = Trouble(error.code, f"the run is cancelled, because a branch is unknown: {error}")
+            running.error = RuleError(error.code, f"the run is cancelled, because a branch is unknown: {error}")
             self.interrupt(running, now)
         else:
             running.run.steps = deque(steps)
@@ -152,12 +152,12 @@ class Steps:
         unrestored = restored_by(running.run.steps)
         if rule.is_state and rule.moves_doors:  # a lost sensor ends the rule, but restores no door
             unrestored |= {path for path, want in running.state.wants.items() if not want.is_restored}
-        earlier = {path: value for path, value in running.state.earlier.items() if path in unrestored}
+        earlier = {path: value for path, value in running.state.restore_values.items() if path in unrestored}
         for write in rule.writes:
             is_unenforced = rule.is_safety and write.command not in self._outputs.device_agents
             if (isinstance(write.value, Earlier) or is_unenforced) and write.path not in earlier:
-                earlier[write.path] = self._outputs.unborrowed(running, write, now)
-        running.state.earlier = earlier
+                earlier[write.path] = self._outputs.base_value(running, write, now)
+        running.state.restore_values = earlier
 
     def advance(self, running: Running, now: datetime) -> None:
         """Take the steps that are due."""
@@ -173,7 +173,7 @@ class Steps:
                 run.late_by = late_by
             step = run.steps.popleft()
             if running.rule.branches and run.did == "do":
-                running.state.taken.append(step.number)
+                running.state.taken_steps.append(step.number)
             since = run.step_at
             run.is_delayed |= step.wait_s > 0
             if asking.reads_answer(running.rule, step.until) or not run.steps:
@@ -194,7 +194,7 @@ class Steps:
         try:
             wait_s = self._facts.evaluate(running.rule, step.length, now, run.given)
         except Unknown as error:
-            running.trouble = Trouble(error.code, f"the run is cancelled, because a delay is unknown: {error}")
+            running.error = RuleError(error.code, f"the run is cancelled, because a delay is unknown: {error}")
             self.interrupt(running, now)
         else:
             run.step_at = since + timedelta(seconds=min(max(wait_s, 0), step.wait_s))
@@ -211,12 +211,12 @@ class Steps:
     def undo(self, running: Running, now: datetime, except_for: Container[Path] = ()) -> None:
         """Undo what the run has begun."""
         writes = {write.command: write for write in running.rule.writes}
-        for command, value in running.state.finish.items():
+        for command, value in running.state.undo_values.items():
             if command not in writes:  # the rule has been edited since
                 self._acts.write(running, command, value, running.rule.author)
             elif command not in except_for:
                 self._executor.undo_write(running, writes[command], value, now)
-        running.state.finish = {}
+        running.state.undo_values = {}
         running.run.before = {}
 
     def note_undoing(self, running: Running, now: datetime) -> None:
@@ -225,7 +225,7 @@ class Steps:
         outputs = self._outputs
         for write in running.rule.writes:
             setting = state.footprint.get(write.path)
-            if setting is None or state.finish.get(write.command, setting.value) == setting.value:
+            if setting is None or state.undo_values.get(write.command, setting.value) == setting.value:
                 continue
             if write.needs_cause(setting.value) or outputs.is_changed_by_rule(running, write.path, setting):
                 continue
@@ -234,7 +234,7 @@ class Steps:
 
     def abandon(self, running: Running, now: datetime) -> None:
         """Undo what a run has begun, because its rule or its agent stops. Doors stay as they are."""
-        finish = running.state.finish
+        finish = running.state.undo_values
         doors = [
             write.command
             for write in running.rule.writes
@@ -287,13 +287,13 @@ class Steps:
                 continue
             write = later.get(path)
             setting.is_temporary = write is not None
-            setting.is_borrowed = write is not None and isinstance(write.value, Earlier)
+            setting.is_override = write is not None and isinstance(write.value, Earlier)
             setting.end = None if write is None else self._executor.end_of(running, write, now)
 
     def _save_run(self, running: Running, now: datetime) -> None:
         run = running.run
         state = running.state
-        state.finish = {}
+        state.undo_values = {}
         state.progress = None
         if run.step_at is None:
             return
@@ -305,7 +305,7 @@ class Steps:
             if isinstance(act, Write) and not act.is_action and act.path in run.before:
                 with suppress(Unknown, Misfit):
                     final = self._executor.value_of(running, act, now)
-                    state.finish[act.command] = _undo_value(final, run.before[act.path])
+                    state.undo_values[act.command] = _undo_value(final, run.before[act.path])
 
 
 def _undo_value(final: Any, before: Any) -> Any:

@@ -39,45 +39,45 @@ _TIME_VALUES: Final[Mapping[str, Callable[[Place, datetime], Any]]] = {
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """A current value. If it cannot be trusted, `trouble` is its quality and `reason` says why."""
+    """A current value. If it cannot be trusted, `problem` is its quality and `reason` says why."""
 
     value: Any = None
     time: datetime | None = None
     author: str = ""
-    trouble: str = ""
+    problem: str = ""
     reason: str = ""
     dot: str = ""
     """The ID of the write."""
     is_remote: bool = False
     """True if the rules roam, and it was written on another host."""
     is_explained: bool = False
-    """True if its trouble needs no error from the rules, because its agent has one or its device is new."""
+    """True if its problem needs no error from the rules, because its agent has one or its device is new."""
     at_rest: Any = None
     """If the point has events rather than a state, its value between them: false, or an empty text."""
-    troubled_since: datetime | None = None
+    problem_since: datetime | None = None
     remembered_since: datetime | None = None
     """If its device has not reported since an outage, when that has ended."""
 
     @property
     def is_live(self) -> bool:
         """True if it can be trusted, and has been reported since the last outage."""
-        return not self.trouble and self.remembered_since is None
+        return not self.problem and self.remembered_since is None
 
     @property
     def complaint(self) -> str:
-        """The trouble, with the reason if that adds anything."""
-        is_plain = self.trouble in (Quality.MISSING, Quality.STALE) or not self.reason
-        return self.trouble if is_plain else f"{self.trouble} ({self.reason})"
+        """The problem, with the reason if that adds anything."""
+        is_plain = self.problem in (Quality.MISSING, Quality.STALE) or not self.reason
+        return self.problem if is_plain else f"{self.problem} ({self.reason})"
 
 
-MISSING: Final = Fact(trouble="missing")
+MISSING: Final = Fact(problem="missing")
 
 
 class Unknown(Exception):
     """An expression has no result, because an input cannot be trusted or the evaluation failed."""
 
     code: ClassVar[str] = "input"
-    """The code of the rule's trouble."""
+    """The code of the rule's error."""
 
 
 class Undecided(Unknown):
@@ -172,7 +172,7 @@ class Facts:
         return records[recent.key]
 
     def _note(self, record: Record, fact: Fact, now: datetime) -> None:
-        if not fact.trouble and now >= self.first_date:
+        if not fact.problem and now >= self.first_date:
             record.note(fact.value, fact.time, now, is_event=fact.at_rest is not None)
 
     def drop_records(self, path: Path) -> None:
@@ -191,9 +191,9 @@ class Facts:
         if isinstance(what, Path):
             return self._held.get(what, MISSING)
         members = {path: self._held[path] for path in self._members.get(what, ())}
-        present = {path: fact for path, fact in members.items() if fact.trouble != MISSING.trouble}
+        present = {path: fact for path, fact in members.items() if fact.problem != MISSING.problem}
         combined = _combine(what, {path: _fitted(fact, what.domain) for path, fact in present.items()})
-        bad = [fact for fact in (present or members).values() if fact.trouble]
+        bad = [fact for fact in (present or members).values() if fact.problem]
         return replace(combined, is_explained=bool(bad) and all(fact.is_explained for fact in bad))
 
     def of_names(self, rule: Rule, names: Iterable[str], now: datetime) -> dict[str, Fact]:
@@ -204,11 +204,11 @@ class Facts:
         what = rule.inputs[name]
         if (recent := rule.recent.get(name)) is not None:
             fact = self[recent.path]
-            result = None if fact.trouble else self.record(recent, now).result(recent.how)
-            if result is None and not fact.trouble:  # a number only needs more time
+            result = None if fact.problem else self.record(recent, now).result(recent.how)
+            if result is None and not fact.problem:  # a number only needs more time
                 fact = replace(fact, is_explained=isinstance(fact.value, (int, float)))
             return replace(
-                fact, value=result, trouble=fact.trouble or (UNRECORDED if result is None else ""), at_rest=None
+                fact, value=result, problem=fact.problem or (UNRECORDED if result is None else ""), at_rest=None
             )
         if isinstance(what, Path) and what in rule.weeks:
             return self.week(rule, what, now)[0]
@@ -217,7 +217,7 @@ class Facts:
     def is_recording(self, rule: Rule, now: datetime) -> bool:
         """Return True while the rule's ``if`` waits for a period to be recorded."""
         names = () if rule.only_if is None else rule.only_if.used
-        return any(fact.trouble == UNRECORDED for fact in self.of_names(rule, names, now).values())
+        return any(fact.problem == UNRECORDED for fact in self.of_names(rule, names, now).values())
 
     def check_clock(self, rule: Rule, now: datetime) -> None:
         """Raise Unknown unless the rule may go by the time of day. A lamp can be put right later, but a door cannot."""
@@ -229,17 +229,17 @@ class Facts:
     def week(self, rule: Rule, path: Path, now: datetime) -> tuple[Fact, InForce | None]:
         """Return what a week reads as, and its present slot if it has one."""
         fact = self[path]
-        if fact.trouble:
+        if fact.problem:
             return fact, None
         try:
             self.check_clock(rule, now)
             slot = in_force(checked_week(rule, path, fact.value), now, rule.place.zone)
         except Undecided as error:
-            return Fact(trouble=Quality.UNKNOWN, reason=str(error)), None
+            return Fact(problem=Quality.UNKNOWN, reason=str(error)), None
         except Unknown as error:
-            return Fact(trouble=Quality.FAULT, reason=str(error)), None
+            return Fact(problem=Quality.FAULT, reason=str(error)), None
         except Misfit as error:
-            return replace(fact, trouble=Quality.FAULT, reason=str(error)), None
+            return replace(fact, problem=Quality.FAULT, reason=str(error)), None
         return replace(fact, value=slot.value, time=max(slot.since, fact.time or slot.since)), slot
 
     def _seen_by(self, rule: Rule, what: Path | Aggregate) -> Fact:
@@ -257,8 +257,8 @@ class Facts:
             return fact
         event = self._events.get(what)
         if event is not None and event.time is not None and event.time >= since:
-            return replace(event, trouble="")
-        return fact if fact.trouble == Quality.LOST else Fact(fact.at_rest)
+            return replace(event, problem="")
+        return fact if fact.problem == Quality.LOST else Fact(fact.at_rest)
 
     def evaluate(
         self,
@@ -284,12 +284,12 @@ class Facts:
         if is_action:
             commands = {write.path: write.command for write in rule.writes if write.command != write.path}
             for name, fact in facts.items():
-                if fact.trouble == MISSING.trouble and (path := rule.inputs[name]) in commands:
+                if fact.problem == MISSING.problem and (path := rule.inputs[name]) in commands:
                     facts[name] = Fact(self[commands[path]].value)
         if doubt := self.doubt(rule, facts):
-            if expression.is_tolerant and any(fact.trouble == Quality.UNKNOWN for fact in facts.values()):
+            if expression.is_tolerant and any(fact.problem == Quality.UNKNOWN for fact in facts.values()):
                 raise Undecided(str(doubt))  # an agent that is starting has not lost its devices
-            facts = {name: fact for name, fact in facts.items() if not fact.trouble}
+            facts = {name: fact for name, fact in facts.items() if not fact.problem}
         if not TIME_NAMES.isdisjoint(expression.used - rule.inputs.keys()):
             self.check_clock(rule, now)
         values: dict[str, Any] = {**CONSTANTS, **UNANSWERED, **given}
@@ -329,11 +329,11 @@ class Facts:
 
     def doubt(self, rule: Rule, facts: Mapping[str, Fact]) -> Unknown | None:
         """Name those of a rule's inputs that cannot be trusted, if there are any."""
-        bad = {name: fact for name, fact in facts.items() if fact.trouble}
+        bad = {name: fact for name, fact in facts.items() if fact.problem}
         if not bad:
             return None
         message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
-        decided = {name: fact for name, fact in bad.items() if fact.trouble != Quality.UNKNOWN}
+        decided = {name: fact for name, fact in bad.items() if fact.problem != Quality.UNKNOWN}
         if not decided:
             return Undecided(message)
         if all(fact.is_explained or self.is_reported(rule, rule.inputs[name]) for name, fact in decided.items()):
@@ -344,7 +344,7 @@ class Facts:
         """Return True if another error already says why a rule's input has no value."""
         if source in self.explained:
             return True
-        return isinstance(source, Path) and source in rule.unprovided and self[source].trouble == MISSING.trouble
+        return isinstance(source, Path) and source in rule.unprovided and self[source].problem == MISSING.problem
 
 
 def time_values(place: Place, names: Set[str], now: datetime) -> dict[str, Any]:
@@ -374,16 +374,16 @@ def _fitted(fact: Fact, domain: Domain) -> Fact:
         return replace(fact, value=domain.fit(fact.value))
     except Misfit as error:
         is_new_option = domain.type == "choice"
-        return fact if is_new_option or fact.trouble else replace(fact, trouble=Quality.FAULT, reason=str(error))
+        return fact if is_new_option or fact.problem else replace(fact, problem=Quality.FAULT, reason=str(error))
 
 
 def _combine(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> Fact:
     """Combine several values. Untrusted ones are ignored if the others are enough for a result."""
     how = aggregate.how
     time = max((fact.time for fact in facts.values() if fact.time is not None), default=None)
-    troubles = [fact.trouble for fact in facts.values() if fact.trouble]
-    no_result = Fact(None, time, "", troubles[0] if troubles else MISSING.trouble)
-    good = [fact.value for fact in facts.values() if not fact.trouble]
+    problems = [fact.problem for fact in facts.values() if fact.problem]
+    no_result = Fact(None, time, "", problems[0] if problems else MISSING.problem)
+    good = [fact.value for fact in facts.values() if not fact.problem]
     try:
         if how == "names":
             return Fact(_names(aggregate, facts), time)
@@ -395,11 +395,11 @@ def _combine(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> Fact:
     except ExpressionError as error:
         return Fact(None, time, "", Quality.FAULT, str(error))
     if how == "count":
-        return Fact(sum(truths), time, "", troubles[0] if troubles else "")
+        return Fact(sum(truths), time, "", problems[0] if problems else "")
     decisive = how == "any"
     if decisive in truths:
         return Fact(decisive, time)
-    return Fact(not decisive, time) if truths and not troubles else no_result
+    return Fact(not decisive, time) if truths and not problems else no_result
 
 
 def _counts(aggregate: Aggregate, value: Any) -> bool:
@@ -412,7 +412,7 @@ def _names(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> str:
     for path, fact in facts.items():
         if _counts(aggregate, fact.value):
             label = aggregate.labels.get(path) or label_of(path)
-            names.append(f"{label} ({fact.trouble})" if fact.trouble else label)
+            names.append(f"{label} ({fact.problem})" if fact.problem else label)
     return ", ".join(sorted(names, key=str.casefold))
 
 

@@ -18,7 +18,7 @@ from kvagents.rules.model.stored import Correction, as_time
 from kvagents.rules.parsing.rule import Rule, Write
 from kvnode.core.path import Path
 
-_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_borrowed", "dropped": "is_dropped"}
+_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_override", "dropped": "is_dropped"}
 
 
 class Undone(NamedTuple):
@@ -42,7 +42,7 @@ class Setting:
     """True if a later step or ``else`` would set the output again."""
     end: Any = None
     """The value that ends it now. None if that is unknown, or would move a door."""
-    is_borrowed: bool = False
+    is_override: bool = False
     """True if that value comes from ``restore``, and so may change until then."""
     undone: Undone | None = None
     """The value to set again if the run goes on."""

@@ -27,7 +27,7 @@ from typing import Any, Final
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.model.facts import MISSING, Fact, Facts, Unknown
-from kvagents.rules.model.running import UNKNOWN_AGE, Look, Running, SeenChange
+from kvagents.rules.model.running import UNKNOWN_AGE, LastEvaluation, Running, SeenChange
 from kvagents.rules.parsing.rule import AUTHOR, TIME_NAMES, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SERVER_WAIT_S
@@ -135,7 +135,7 @@ class Gaps:
         """Return when the old value was last known to be true."""
         times = [now]
         is_old_news = before.remembered_since is not None and now - before.remembered_since < OLD_NEWS_FOR
-        was_lost = before.trouble not in ("", MISSING.trouble)
+        was_lost = before.problem not in ("", MISSING.problem)
         if was_lost or (is_old_news and not fact.author.startswith(AUTHOR)):
             times.append(self._unseen_since.get(path, now))
         if self._standstill is not None and now < self._standstill[1] + CATCH_UP:
@@ -149,20 +149,20 @@ class Gaps:
 
     # -- conditions ----------------------------------------------------------------------------------------------
 
-    def first_look(self, watched_until: datetime) -> Look:
+    def baseline(self, watched_until: datetime) -> LastEvaluation:
         """Return the look from which the conditions of a starting rule count."""
-        return Look(self._revision, watched_until, is_own=False)
+        return LastEvaluation(self._revision, watched_until, is_own=False)
 
     def knows(self, running: Running, key: str, now: datetime) -> None:
         """Note that the condition `key` of a rule has a result. Ask for its :meth:`age` first."""
         if self.matter and running.rule.may_lead_to_doors:
-            running.looks[key] = Look(self._revision, now)
-        running.state.undecided.pop(key, None)
+            running.last_evaluations[key] = LastEvaluation(self._revision, now)
+        running.state.undecided_since.pop(key, None)
 
     def doubts(self, running: Running, key: str, now: datetime) -> None:
         """Note that the condition `key` of a rule has no result."""
         if self.matter and running.rule.may_lead_to_doors:
-            running.state.undecided.setdefault(key, now)
+            running.state.undecided_since.setdefault(key, now)
 
     def age(
         self, running: Running, key: str, conditions: Sequence[Expression], now: datetime, given: Mapping[str, Any]
@@ -171,10 +171,10 @@ class Gaps:
         rule = running.rule
         if not self.matter or not rule.may_lead_to_doors:
             return timedelta()
-        look = running.looks.get(key, running.first_look)
+        look = running.last_evaluations.get(key, running.baseline)
         changes = dict(self._changes_since(look, rule, conditions))
         times = [self.changed_at(rule, change, now) for change in changes.values()]
-        times.append(running.state.undecided.get(key, now))
+        times.append(running.state.undecided_since.get(key, now))
         if not look.is_own:
             times.append(look.time)
         elif not changes:
@@ -191,7 +191,7 @@ class Gaps:
         return now - earliest
 
     def _changes_since(
-        self, look: Look, rule: Rule, conditions: Sequence[Expression]
+        self, look: LastEvaluation, rule: Rule, conditions: Sequence[Expression]
     ) -> Iterator[tuple[Path, SeenChange]]:
         names = {name for condition in conditions for name in condition.used}
         for name in names & rule.inputs.keys():
@@ -225,12 +225,12 @@ class Gaps:
 
 def _last_known_at(fact: Fact, noticed_at: datetime) -> datetime:
     """Return when a value that is not live was last known to be true."""
-    if fact.trouble == Quality.STALE and fact.time is not None:
+    if fact.problem == Quality.STALE and fact.time is not None:
         return min(fact.time, noticed_at)
-    is_outage_unseen = fact.remembered_since is not None and fact.trouble in ("", Quality.UNKNOWN)
+    is_outage_unseen = fact.remembered_since is not None and fact.problem in ("", Quality.UNKNOWN)
     if is_outage_unseen:
         return noticed_at - UNKNOWN_AGE
-    return min(fact.troubled_since or noticed_at, noticed_at)
+    return min(fact.problem_since or noticed_at, noticed_at)
 
 
 def _follows_clock(rule: Rule, conditions: Sequence[Expression]) -> bool:

@@ -32,14 +32,14 @@ UNKNOWN_AGE: Final = timedelta(days=1)
 """The age assumed for a change whose time is unknown. It is too old to move any door."""
 
 
-class Trouble(NamedTuple):
+class RuleError(NamedTuple):
     """The error code and message of a rule that does not work."""
 
     code: str
     message: str
 
 
-class UrgentTrouble(Trouble):
+class UrgentError(RuleError):
     """The error of a rule for whose result a person is waiting."""
 
     __slots__ = ()
@@ -54,7 +54,7 @@ class SeenChange(NamedTuple):
     reported_at: datetime
 
 
-class Look(NamedTuple):
+class LastEvaluation(NamedTuple):
     """The last time at which a condition had a result, with the count of the changes until then."""
 
     revision: int
@@ -121,7 +121,7 @@ class Running:
 
     rule: Rule
     state: State
-    first_look: Look
+    baseline: LastEvaluation
     is_new: bool = True
     """True if it has started without a stored state."""
     saved: dict[str, Any] | None = None
@@ -140,7 +140,7 @@ class Running:
     """The clause that was evaluated last."""
     reason: str = ""
     """The outcome of that clause, as text."""
-    trouble: Trouble | None = None
+    error: RuleError | None = None
     is_in_doubt: bool = False
     """True if a condition had no result."""
     was_paused: bool = False
@@ -148,7 +148,7 @@ class Running:
     """The results of ``compute``."""
     undecided_results: set[Path] = field(default_factory=set)
     """The computed values that wait for their inputs."""
-    looks: dict[str, Look] = field(default_factory=dict)
+    last_evaluations: dict[str, LastEvaluation] = field(default_factory=dict)
     """The last result of each condition; see ``gaps``."""
 
     # Triggered rules.
@@ -160,8 +160,8 @@ class Running:
     """The last time it was triggered and did not run."""
     late_changes: int = 0
     """The number of changes in a row that have arrived too late."""
-    edge_trouble: Trouble | None = None
-    """The last trouble that a condition in ``when`` has caused."""
+    edge_error: RuleError | None = None
+    """The last error that a condition in ``when`` has caused."""
     gesture_start: GestureStart | None = None
 
     # The loop guard.
@@ -189,7 +189,7 @@ class Running:
         if not rule.weeks or not state.runs or rule.is_sequence:
             return {}
         for name, path in rule.when.items():
-            slot = state.heard.get(path)
+            slot = state.last_triggers.get(path)
             if path in rule.weeks and slot is not None and slot.time == state.runs[0].time:
                 return {"value": slot.value, "old": slot.value, **rule.naming(name)}
         return {}
@@ -217,29 +217,29 @@ class Running:
         self.is_dirty = True
         self.chain = max(self.chain, chain, key=len)
 
-    def clear_trouble(self, *codes: str) -> None:
-        """End the rule's trouble, if it has one of these codes."""
-        if self.trouble is not None and self.trouble.code in codes:
-            self.trouble = None
+    def clear_error(self, *codes: str) -> None:
+        """End the rule's error, if it has one of these codes."""
+        if self.error is not None and self.error.code in codes:
+            self.error = None
 
     def suspended_until(self, now: datetime) -> datetime | None:
         """Return the end of a pause or of a suspension after a loop, if one is in force."""
-        if self.rule.paused_until is None and self.state.stopped is None:
+        if self.rule.paused_until is None and self.state.suspended_until is None:
             return None
-        ends = (self.rule.paused_until, self.state.stopped)
+        ends = (self.rule.paused_until, self.state.suspended_until)
         return max((time for time in ends if time is not None and time > now), default=None)
 
-    def borrows(self, path: Path) -> bool:
+    def overrides(self, path: Path) -> bool:
         """Return True if the rule has yet to restore this value."""
-        if path not in self.rule.borrowed or path not in self.state.earlier:
+        if path not in self.rule.restored_outputs or path not in self.state.restore_values:
             return False
         return path in restored_by((*self.run.steps, *(self.rule.otherwise if self.state.active else ())))
 
     def keeps_note_of(self, path: Path) -> bool:
         """Return True if the rule knows the value below its own, as a borrower or as a safety rule."""
         if self.rule.is_safety and self.state.active:
-            return path in self.state.earlier
-        return self.borrows(path)
+            return path in self.state.restore_values
+        return self.overrides(path)
 
     @property
     def last_do(self) -> TracedRun | None:
@@ -272,7 +272,7 @@ class Running:
             timers.inputs_at,
             timers.edge_at,
         ]
-        if self.state.waits is not None or self.state.lost is not None:
+        if self.state.delay_began_at is not None or self.state.unknown_since is not None:
             times.append(timers.delay_ends_at)
         return min(filter(None, times), default=None)
 
@@ -291,10 +291,10 @@ class Running:
             times.append(self.run.step_at)
         for week in self.rule.weeks:
             slot = facts.week(self.rule, week, now)[1]
-            if slot is not None and week in state.heard and state.heard[week].time < slot.since:
+            if slot is not None and week in state.last_triggers and state.last_triggers[week].time < slot.since:
                 times.append(slot.since)
         last = max(filter(None, (moment.last(now, self.rule.place) for _, moment in self.times)), default=None)
-        if last is None or state.done is None or last <= state.done:
+        if last is None or state.handled_until is None or last <= state.handled_until:
             return True, min(times)
         return not self.is_too_late(last, facts, now), min(*times, last)
 
@@ -333,17 +333,17 @@ class Running:
         schedule = {f"{text} {place.zone}": moment for text, moment in self.times}
         added = (moment.last(now, place) for key, moment in schedule.items() if key not in state.schedule)
         self.forget_future(now)
-        state.done = max(filter(None, (state.done, *added)), default=None)
+        state.handled_until = max(filter(None, (state.handled_until, *added)), default=None)
         state.schedule = list(schedule)
 
     def forget_future(self, now: datetime) -> None:
         """Disregard the marks made while the clock was ahead. A run that has just happened is not repeated."""
         state = self.state
-        if state.done is not None and state.done > now:
+        if state.handled_until is not None and state.handled_until > now:
             ran = [run.time for run in state.runs if now < run.time <= now + REPEATS_AFTER]
-            self.done_ahead = self.done_ahead or state.done
-            state.done = max(ran, default=now)
-            self.clear_trouble("missed")
+            self.done_ahead = self.done_ahead or state.handled_until
+            state.handled_until = max(ran, default=now)
+            self.clear_error("missed")
 
     @property
     def was_away(self) -> bool:
@@ -354,7 +354,7 @@ class Running:
         """Move no door by the stored state, which may be outdated. Devices get a minute to say how they are."""
         self.unsure_until = now + UNSURE_FOR
         self.run.late_by = UNKNOWN_AGE
-        self.unsure_notes = dict(self.state.earlier)
+        self.unsure_notes = dict(self.state.restore_values)
 
     def unknown_age(self, time: datetime) -> timedelta:
         """Return the time by which a change may be older than it seems."""
@@ -376,10 +376,10 @@ class Running:
         """
         if self.is_new or self.phase is not Phase.STARTING:
             return now
-        troubled = [fact for fact in facts.of_names(self.rule, self.names(), now).values() if fact.trouble]
-        if any(fact.trouble == Quality.LOST and not fact.is_explained for fact in troubled):
+        lacking = [fact for fact in facts.of_names(self.rule, self.names(), now).values() if fact.problem]
+        if any(fact.problem == Quality.LOST and not fact.is_explained for fact in lacking):
             return now
-        return min(max((fact.troubled_since or now for fact in troubled), default=now), now)
+        return min(max((fact.problem_since or now for fact in lacking), default=now), now)
 
     def condition_changed_at(self, facts: Facts, now: datetime) -> datetime:
         """Return when the condition changed: now, or after a restart, the time of the newest input."""

@@ -42,7 +42,7 @@ CONDITION: Final = "while"
 STEP: Final = "step"
 """In maps by condition, the keys of a rule's own condition and of a step's ``until``. An edge has its own key."""
 _WANT_FLAGS: Final = {
-    "held": "held",
+    "held": "is_waiting",
     "wish": "is_wish",
     "hold": "is_hold",
     "scheduled": "is_scheduled",
@@ -65,7 +65,7 @@ class Want:
 
     value: Any
     time: datetime
-    held: bool = False
+    is_waiting: bool = False
     is_wish: bool = False
     after: tuple[str, ...] | None = None
     """The choices that were known when the wish was first written. It never names a later one."""
@@ -256,7 +256,7 @@ class TracedRun:
 
 def input_of(what: object, fact: Fact) -> dict[str, Any]:
     """Describe an input for the trace."""
-    fields = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.trouble}
+    fields = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.problem}
     return {key: value for key, value in fields.items() if value not in (None, "") or key == "value"}
 
 
@@ -336,16 +336,22 @@ class State:
     active: bool = field(default=False, metadata=stored("active", FLAG, None, Merge.OWN))
     since: datetime | None = field(default=None, metadata=stored("since", TIME, None, Merge.OWN))
     """When `active` last changed."""
-    waits: datetime | None = field(default=None, metadata=stored("waits", TIME, _start_of_delay, Merge.EARLIER_DELAY))
+    delay_began_at: datetime | None = field(
+        default=None, metadata=stored("waits", TIME, _start_of_delay, Merge.EARLIER_DELAY)
+    )
     """When the condition began to differ from `active`. ``for`` and ``linger`` count from here."""
-    done: datetime | None = field(default=None, metadata=stored("done", TIME, None, Merge.OWN))
+    handled_until: datetime | None = field(default=None, metadata=stored("done", TIME, None, Merge.OWN))
     """The times of ``at`` up to here have been handled."""
     schedule: list[str] = field(default_factory=list, metadata=stored("schedule", LIST, None, Merge.OWN))
-    """The times of ``at``, with their zone, that `done` refers to."""
-    stopped: datetime | None = field(default=None, metadata=stored("stopped", TIME, _end_of_suspension, Merge.OWN))
+    """The times of ``at``, with their zone, that `handled_until` refers to."""
+    suspended_until: datetime | None = field(
+        default=None, metadata=stored("stopped", TIME, _end_of_suspension, Merge.OWN)
+    )
     """The end of a suspension after a loop."""
     wants: dict[Path, Want] = field(default_factory=dict, metadata=stored("wants", _WANTS, _times_of_wants, Merge.OWN))
-    finish: dict[Path, Any] = field(default_factory=dict, metadata=stored("finish", VALUES, None, Merge.UNFINISHED_RUN))
+    undo_values: dict[Path, Any] = field(
+        default_factory=dict, metadata=stored("finish", VALUES, None, Merge.UNFINISHED_RUN)
+    )
     """The values that undo what the run in progress has begun, by command path."""
     runs: list[TracedRun] = field(default_factory=list, metadata=stored("runs", _RUNS, None, Merge.OWN))
     """The newest first."""
@@ -356,13 +362,15 @@ class State:
         default=None, metadata=stored("interrupted", _STEPS, _next_step, Merge.OWN)
     )
     """The steps that were left when it did."""
-    lost: datetime | None = field(default=None, metadata=stored("lost", TIME, _start_of_delay, Merge.OWN))
+    unknown_since: datetime | None = field(default=None, metadata=stored("lost", TIME, _start_of_delay, Merge.OWN))
     """Since when the condition has had no result."""
     repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition, Merge.OWN))
     """The next repetition of ``do``."""
-    earlier: dict[Path, Any] = field(default_factory=dict, metadata=stored("earlier", VALUES, None, Merge.BELOW_LOANS))
+    restore_values: dict[Path, Any] = field(
+        default_factory=dict, metadata=stored("earlier", VALUES, None, Merge.BELOW_LOANS)
+    )
     """The values that ``restore`` puts back."""
-    heard: dict[Path, Heard] = field(default_factory=dict, metadata=stored("heard", _HEARD, None, Merge.OWN))
+    last_triggers: dict[Path, Heard] = field(default_factory=dict, metadata=stored("heard", _HEARD, None, Merge.OWN))
     """The paths of ``when`` whose first value has triggered the rule, and the last slot of each week."""
     past: dict[str, Mapping[str, Any]] = field(default_factory=dict, metadata=stored("past", MAP, None, Merge.OWN))
     """The stored records of the values whose recent past the rule reads."""
@@ -370,21 +378,21 @@ class State:
         default_factory=dict, metadata=stored("edges", MAP, _ends_of_for, Merge.OWN)
     )
     """The mark of each condition in ``when``."""
-    owed: dict[Path, Debt] = field(default_factory=dict, metadata=stored("owed", _DEBTS, _times_of_debts, Merge.OWN))
+    debts: dict[Path, Debt] = field(default_factory=dict, metadata=stored("owed", _DEBTS, _times_of_debts, Merge.OWN))
     """The last timed value of each output, or the last value of a door."""
-    shut: set[Path] = field(default_factory=set, metadata=stored("shut", _PATHS, None, Merge.OWN))
+    shut_doors: set[Path] = field(default_factory=set, metadata=stored("shut", _PATHS, None, Merge.OWN))
     """The doors that it may close late, and that it has last seen shut."""
-    undecided: dict[str, datetime] = field(
+    undecided_since: dict[str, datetime] = field(
         default_factory=dict, metadata=stored("undecided", _TIMES, _past_times, Merge.OWN)
     )
     """Since when each condition has been without a result, if that matters to a door."""
-    unseen: dict[str, float] = field(default_factory=dict, metadata=stored("unseen", _SECONDS, None, Merge.OWN))
+    unseen_s: dict[str, float] = field(default_factory=dict, metadata=stored("unseen", _SECONDS, None, Merge.OWN))
     """For each ``for`` or ``linger`` that is running, the seconds by which its cause may be older than its start."""
     footprint: dict[Path, Setting] = field(
         default_factory=dict, metadata=stored("footprint", _SETTINGS, _times_of_settings, Merge.OWN)
     )
     """The outputs that it has set and still answers for."""
-    taken: list[int] = field(default_factory=list, metadata=stored("taken", LIST, None, Merge.OWN))
+    taken_steps: list[int] = field(default_factory=list, metadata=stored("taken", LIST, None, Merge.OWN))
     """If the rule has branches, the positions of the steps that its last ``do`` has taken."""
     fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None, Merge.OWN))
     """That of the text which this state belongs to."""
@@ -414,7 +422,7 @@ class State:
     def forget_slots(self, weeks: Iterable[Path]) -> None:
         """Make the rule set the present values of its weeks when it next runs."""
         for week in weeks:
-            self.heard.pop(week, None)
+            self.last_triggers.pop(week, None)
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""

@@ -45,7 +45,7 @@ class Merge(Enum):
     EARLIER_DELAY = auto()
     """If this instance has started alone, the same delay may have begun earlier on the other host."""
     BELOW_LOANS = auto()
-    """The other host knows what was below a loan, where this one has noted the borrowed value."""
+    """The other host knows what was below an override, where this one has noted the borrowed value."""
     UNFINISHED_RUN = auto()
     """It undoes a run that only the other host has begun."""
 

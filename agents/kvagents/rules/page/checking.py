@@ -148,7 +148,7 @@ def rivals(rule: Rule, rules: Mapping[Path, Rule]) -> list[dict[str, Any]]:
             continue
         order = orders.get(path)
         tiers = [[None if name == rule.name else name for name in tier] for tier in order.tiers] if order else []
-        keeping = (one for one in writers if one.is_state and (one.is_safety or path in one.borrowed))
+        keeping = (one for one in writers if one.is_state and (one.is_safety or path in one.restored_outputs))
         keepers = [None if one.path == rule.path else one.name for one in keeping]
         is_guess = order is not None and order.is_guess
         rows.append({"path": str(path), "others": others, "tiers": tiers, "keepers": keepers, "is_guess": is_guess})

@@ -349,17 +349,17 @@ class Rule:
         return self.is_safety, self.rank
 
     def standing(self, path: Path) -> tuple[bool, int, bool, bool]:
-        """Orders the state rules that set `path`. At equal ranks, a borrower comes first, then a rule with a sensor."""
+        """Orders the state rules that set `path`. At equal ranks, ``restore`` comes first, and then a sensor."""
         is_ordinary = not self.is_safety
         return (
             *self.priority,
-            is_ordinary and path in self.borrowed,
+            is_ordinary and path in self.restored_outputs,
             is_ordinary and (not self.is_state or bool(self.triggers - self.weeks.keys())),
         )
 
     @cached_property
-    def borrowed(self) -> frozenset[Path]:
-        """The values that it gives back with ``restore``."""
+    def restored_outputs(self) -> frozenset[Path]:
+        """The outputs that the rule sets back with ``restore``."""
         return restored_by((*self.do, *self.otherwise))
 
     @cached_property

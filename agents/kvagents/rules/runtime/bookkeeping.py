@@ -54,7 +54,7 @@ class Bookkeeper:
         return 0.0 if self.head_start_ends is None else self.head_start_ends - loop_time()
 
     def flush(self) -> None:
-        """Queue the states and holds that have changed, and report troubles."""
+        """Queue the states and holds that have changed, and report errors."""
         self.head_start_ends = None
         member = next(iter(self._members.values()), None)
         if member is None:
@@ -68,12 +68,12 @@ class Bookkeeper:
             self._outline.note_state(member.rule, self._engine.saved(path), member.link)
             member.check_at = None
         hold_writes = self._safety.writes(self._members.values())
-        for path, trouble in self._engine.troubles().items():
+        for path, error in self._engine.errors().items():
             member = self._members[path]
             if holds := hold_writes.get(path):
                 self._outbox.add_holds(member.rule, holds)
-            unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
-            member.report(member.pending.refusal or unheld or trouble)
+            unheld = self._safety.error(member.rule) if member.rule.is_safety else None
+            member.report(member.pending.refusal or unheld or error)
             member.results.report(self._engine)
         if self._reported_wait != self._engine.facts.awaits_time_server:
             self._report_wait(member.link)

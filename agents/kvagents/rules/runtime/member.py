@@ -10,14 +10,14 @@ from typing import Final
 from kvagents.framework import Inputs, Known, Link
 from kvagents.rules.engine.seen import Seen
 from kvagents.rules.model.facts import Explained, Undecided, Unknown
-from kvagents.rules.model.running import Trouble, UrgentTrouble
+from kvagents.rules.model.running import RuleError, UrgentError
 from kvagents.rules.model.state import State
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.outbox import Pending
 from kvagents.rules.runtime.results import Results
 from kvnode.data.errors import Severity
 
-_NOT_REPORTED: Final = Trouble("new", "")
+_NOT_REPORTED: Final = RuleError("new", "")
 
 
 @dataclass(eq=False)
@@ -37,7 +37,7 @@ class Member:
     check_at: datetime | None = None
     """When time alone may next change an input. None if something has happened since the last check."""
     is_checking: bool = False
-    reported: Trouble | None = _NOT_REPORTED
+    reported: RuleError | None = _NOT_REPORTED
     unmerged: dict[str, State] = field(default_factory=dict)
     """The states of other hosts. Each waits for the inputs that its host has seen."""
 
@@ -46,17 +46,17 @@ class Member:
         """True if its state keeps the values of ``when``: for the next lead, or for the sake of a door."""
         return self.link.roams or self.rule.moves_doors
 
-    def report(self, trouble: Trouble | None) -> None:
+    def report(self, error: RuleError | None) -> None:
         """Report or clear a rule's error, if it has changed."""
-        if trouble == self.reported:
+        if error == self.reported:
             return
-        self.reported = trouble
-        if trouble is None or trouble.code == Explained.code:
+        self.reported = error
+        if error is None or error.code == Explained.code:
             self.link.works(self.rule.path)
-        elif trouble.code == Unknown.code:
-            self.link.lacks(self.rule.path, trouble.code, trouble.message)
-        elif trouble.code == Undecided.code:
+        elif error.code == Unknown.code:
+            self.link.lacks(self.rule.path, error.code, error.message)
+        elif error.code == Undecided.code:
             self.link.reporter.awaits(self.rule.path)
         else:
-            severity = Severity.CRITICAL if isinstance(trouble, UrgentTrouble) else Severity.ERROR
-            self.link.failed(self.rule.path, trouble.code, trouble.message, severity)
+            severity = Severity.CRITICAL if isinstance(error, UrgentError) else Severity.ERROR
+            self.link.failed(self.rule.path, error.code, error.message, severity)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.running import Trouble
+from kvagents.rules.model.running import RuleError
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.member import Member
 from kvnode.client import ABSENT
@@ -108,7 +108,7 @@ class Safety:
         others = [path for path in chain(wanted, *self._present.values()) if path[-1] != hold.holder]
         return not any(path.is_below(HOLDS / device) or path.is_below(HOLDS / hold.src) for path in others)
 
-    def trouble(self, rule: Rule) -> Trouble | None:
+    def error(self, rule: Rule) -> RuleError | None:
         """Report a hold that no agent enforces."""
         holds = self._engine.holds(rule.path)
         for hold in holds:
@@ -117,7 +117,7 @@ class Safety:
                 self._ignored_since.pop(hold.path, None)
             elif now >= self._ignored_since.setdefault(hold.path, now) + ENFORCED_S:
                 why = "it is down, cut off, or of release 0.2"
-                return Trouble("not_held", f"no agent enforces the hold on {hold.src}: {why}")
+                return RuleError("not_held", f"no agent enforces the hold on {hold.src}: {why}")
         if not holds:
             for path in [path for path in self._ignored_since if path[-1] == rule.author]:
                 del self._ignored_since[path]

@@ -144,7 +144,7 @@ class Succession:
         """Undo the run of a rule that could not do so itself, as after a crash. Later commands stay."""
         state = State.from_value(entry) or State()
         for setting in state.footprint.values():
-            if setting.command not in state.finish or setting.end is None:
+            if setting.command not in state.undo_values or setting.end is None:
                 continue
             with suppress(KvError):
                 command = await reading_at(self.link.kv, setting.command)

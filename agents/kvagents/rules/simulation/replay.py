@@ -73,8 +73,8 @@ class Replay:
             self._recorded[path] = value
             self._first.setdefault(path, change.time)
         if path not in self._simulated or self._house.value(path) is None:
-            trouble = "stale" if value is None else ""
-            self._house.tell(path, value, trouble=trouble, is_event=is_event, is_quiet=is_quiet, written=change.time)
+            problem = "stale" if value is None else ""
+            self._house.tell(path, value, problem=problem, is_event=is_event, is_quiet=is_quiet, written=change.time)
 
     def finish(self, end: datetime) -> list[ReplayLine]:
         """Simulated and recorded changes in order of time, with matching pairs merged."""

@@ -65,13 +65,13 @@ class VirtualHouse:
         value: Any,
         *,
         author: str = "people",
-        trouble: str = "",
+        problem: str = "",
         is_event: bool = False,
         is_quiet: bool = False,
         written: datetime | None = None,
     ) -> None:
         """Set a value, and run the rules. It may have been `written` before now."""
-        self._values[path] = fact = Fact(value, written or self.now, author, trouble)
+        self._values[path] = fact = Fact(value, written or self.now, author, problem)
         self.engine.on_change(path, fact, self.now, is_event=is_event, is_quiet=is_quiet)
         self._step()
 

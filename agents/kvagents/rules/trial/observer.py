@@ -103,7 +103,7 @@ class Observer:
         return link.subscribe(trigger.pattern.prefix, hear, below=True)
 
     def _is_lost(self, path: Path) -> bool:
-        return self._engine.facts[path].trouble in (Quality.LOST, Quality.STALE)
+        return self._engine.facts[path].problem in (Quality.LOST, Quality.STALE)
 
     def _before_race(self, rule: Rule, path: Path) -> Any:
         is_own_output = any(path.is_below(write.path) or write.path.is_below(path) for write in rule.writes)
