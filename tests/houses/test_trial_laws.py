@@ -15,7 +15,7 @@ BUGS = {
     ),
     "a run is left on": Bug(2, "nothing_is_abandoned", {f"{DRIVING}.held_back._ends_a_run": returns(False)}),
     "a hand-over ends a run": Bug(
-        3, "deadlines_survive", {"kvagents.rules.engine.carrying.are_levels": returns(False)}
+        3, "deadlines_survive", {"kvagents.rules.model.current_run.are_levels": returns(False)}
     ),
     "a refused lease waits": Bug(17, "writes_have_causes", {f"{DRIVING}.admission._is_answered": returns(False)}),
 }

@@ -17,7 +17,7 @@ from tests.houses.test_planted_bugs import Bug, plant, returns
 STORIES = Path(__file__).parent / "stories"
 BUGS = [
     ("evening", "cut-long-old-clock", "kvagents.rules.engine.deadlines.recall", None),
-    ("evening", "standby-first", "kvagents.rules.engine.meetings._borrowed_notes", {}),
+    ("evening", "standby-first", "kvagents.rules.arbitration.overrides.hidden_values", {}),
     ("people", "two-leads", "kvagents.framework.tree.follower.is_inferred", False),
     ("people", "two-leads-across-an-input", "kvagents.rules.engine.meetings.question_of", None),
     ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_debt", False),
@@ -26,7 +26,7 @@ BUGS = [
     ("evening", "rooms-renamed", "kvagents.rules.model.renames.Renamed.is_followed_by", False),
     ("evening", "plugs-replaced", "kvagents.framework.driving.addresses.Addresses.start", False),
     ("people", "view-line-lost-and-cut", "kvagents.notify.missed.MissedMessages.take", ()),
-    ("zones", "upgrade", "kvagents.rules.engine.steps.Steps.note_undoing", None),
+    ("zones", "upgrade", "kvagents.rules.engine.footprints.note_undoing", None),
 ]
 
 

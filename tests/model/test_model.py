@@ -166,7 +166,7 @@ def played(text, order):
 @pytest.mark.parametrize(
     ("setup", "verbs", "target", "result"),
     [
-        ("setpoint:borrow,else", RULES, "kvagents.rules.arbitration.outputs.Outputs._lend", None),
+        ("setpoint:borrow,else", RULES, "kvagents.rules.arbitration.outputs.Outputs._rebase", None),
         ("setpoint:else+1,when", RULES, "kvagents.rules.arbitration.arbiter._outranks", False),
         ("setpoint:else+1,else", RULES, "kvagents.rules.arbitration.arbiter.Arbiter.blocker", None),
         ("lamp:bare", OUTAGES, "kvagents.rules.arbitration.reconciler.Reconciler._withdraw", None),

@@ -1,126 +1,34 @@
 """Computes which rules prevail at one device. Pure.
 
-A *bid* is the value that a rule last wanted for one part of the device. Two bids *conflict* if they are for the same
-part, or if one undoes the other, as "off" does with "60 %". There are three sorts of bid:
+Two bids *conflict* if they are for the same part, or if one undoes the other, as "off" does with "60 %". There are
+three sorts of bid:
 
-* A *claim* is the bid of an active state rule, one with ``while`` or ``during``. It holds back weaker bids for as long
-  as the rule is active.
+* A *claim* is the bid of an active state rule, one with ``while`` or ``during``. A claim holds back weaker bids for as
+  long as the rule is active.
 * An *override* is the bid of a rule that has yet to ``restore`` the value.
-* A *single* bid is any other. It acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
+* A *single* bid is any other, and acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
 
-Claims and single bids are settled as if there were no overrides. An override then *covers* the result, which becomes the value
-that ``restore`` gives back. For example, with a window rule that borrows the setpoint::
+Claims and single bids are settled as if there were no overrides. Their result is the *base value*. An override *covers*
+the base value, until ``restore`` gives that value back. For example, with a window rule that overrides the setpoint::
 
-    event                   below the override      at the device
+    event                   base value          at the device
     the window opens        21                  8
     the night begins        17                  8
     the window closes       17                  17
 
 An :class:`Arbiter` is a view of the rules' present states, and keeps nothing of its own. ``Running.precedence`` ranks
-claims and overrides. ``Want.held`` means that a bid waits for its turn, and is unrelated to hand holds and safety holds.
+claims and overrides.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
 from kvagents.framework.planning.habits import MAIN
-from kvagents.rules.model.running import Running
-from kvagents.rules.model.state import Want
-from kvagents.rules.parsing.rule import Rule, Write
-
-
-@dataclass(eq=False, slots=True)
-class Bid:
-    """A rule's value for one part of a device."""
-
-    running: Running
-    write: Write
-    want: Want
-
-    @property
-    def rule(self) -> Rule:
-        """The rule that has made it."""
-        return self.running.rule
-
-    @property
-    def is_override(self) -> bool:
-        """True if the rule has yet to restore this value. A safety rule borrows nothing."""
-        if self.want.is_restored or self.rule.is_safety:
-            return False
-        return self.running.overrides(self.write.path)
-
-    @property
-    def is_claim(self) -> bool:
-        """True for the value of an active state rule, unless that is an override."""
-        return self.running.state.active and not self.want.is_restored and not self.is_override
-
-    @property
-    def is_lasting(self) -> bool:
-        """True for a claim or an override. Any other bid acts once."""
-        return self.is_override or (self.running.state.active and not self.want.is_restored)
-
-    @property
-    def is_else(self) -> bool:
-        """True for the value that a state rule has set at its end."""
-        return self.rule.is_state and not self.running.state.active
-
-    @property
-    def is_mid_run(self) -> bool:
-        """True if a later step of the same run will set the device again."""
-        later = (act for step in self.running.run.steps for act in step.acts if isinstance(act, Write))
-        return any(write.device == self.write.device for write in later)
-
-    @property
-    def can_wait(self) -> bool:
-        """True if the value is still wanted after it has been held back for long."""
-        return self.is_lasting or self.want.is_scheduled or self.is_mid_run
-
-    @property
-    def needs_cause(self) -> bool:
-        """True if the value may be sent only at the moment at which its rule asks for it."""
-        return self.write.needs_cause(self.want.value)
-
-    @property
-    def power(self) -> bool | None:
-        """True if the value switches the device on, False if off, and None if neither. Within a rule, off wins."""
-        power = self.write.habits.power(self.want.value)
-        if not power:
-            return power
-        for write in self.rule.devices.get(self.write.device, ()):
-            want = self.running.state.wants.get(write.path)
-            is_same_step = want is not None and want.time == self.want.time
-            if want and is_same_step and write.habits.power(want.value) is False:
-                return False
-        return power
-
-    def is_paused(self, now: datetime) -> bool:
-        """Return True if its rule may not act. One that is just being suspended still undoes what it has begun."""
-        return self.want.time != now and self.running.suspended_until(now) is not None
-
-    def conflicts_with(self, other: Bid) -> bool:
-        """Return True if the device cannot have both values."""
-        if self.write.path == other.write.path:
-            return True
-        if {self.write.habits.kind, other.write.habits.kind} == {"cover", "move"}:
-            return True
-        return {self.power, other.power} == {True, False}
-
-    def agrees_with(self, other: Bid) -> bool:
-        """Return True for the same value at the same part."""
-        return self.write.path == other.write.path and self.want.value == other.want.value
-
-    def update(self, **changes: Any) -> None:
-        """Change the bid in its rule's state."""
-        self.want = replace(self.want, **changes)
-        self.running.state.wants[self.write.path] = self.want
-
-    def drop(self) -> None:
-        """Remove the bid from its rule's state."""
-        self.running.state.wants.pop(self.write.path, None)
+from kvagents.rules.arbitration.bids import Bid
+from kvagents.rules.parsing.rule import Write
 
 
 class Arbiter:
@@ -144,13 +52,13 @@ class Arbiter:
         return None
 
     def cover(self, bid: Bid) -> Bid | None:
-        """Return the override that keeps a bid's value from the device until it is restored."""
+        """Return the override that keeps a bid's value from the device until ``restore``."""
         for override in self.overrides:
             if override.running is bid.running or bid.is_override:
                 continue
-            is_override = override.running.overrides(bid.write.path) or _excludes(override, bid)
+            is_overridden = override.running.overrides(bid.write.path) or _excludes(override, bid)
             gives_way = bid.want.is_restored or _leaves_the_device(bid) or bid.rule.priority <= override.rule.priority
-            if is_override and gives_way:
+            if is_overridden and gives_way:
                 return override
         return None
 
@@ -188,7 +96,7 @@ class Arbiter:
 
 
 def winners(due: Sequence[Bid]) -> list[Bid]:
-    """Choose among bids that are due together. One that `can_wait` goes first, and then the newest."""
+    """Choose among bids that are due together. A bid that `can_wait` goes first, and then the newest."""
     overrides = [bid for bid in due if bid.is_override]
     others = [bid for bid in due if bid not in overrides]
     chosen = _strongest(others, lambda bid: (bid.can_wait, bid.want.time), _are_rivals)

@@ -1,8 +1,8 @@
-"""Sees to it that a timed value or a door's value reaches its device, or that an error says so. Pure.
+"""Delivers a timed value or a door's value to its device, or else reports an error. Pure.
 
 A command lasts for a minute, and a device can be away for longer. So the value of an ``at`` is a *debt* until the
-device has confirmed it, or a person or a newer value has replaced it. It is sent again until ``late`` is over. It is
-then *given up*, and its rule has an error for as long as the device differs::
+device confirms the value, or a person or a newer value replaces it. The value is sent again until ``late`` is over. The
+debt is then *given up*, and its rule has an error for as long as the device differs::
 
     time    event                               stage       error
     22:00   "pump off" fails: it is offline     sent
@@ -28,20 +28,20 @@ from typing import Any, Final
 
 from kvagents.framework import is_number, shown
 from kvagents.framework.planning.habits import TRAVEL_S
-from kvagents.rules.arbitration.arbiter import Arbiter, Bid
+from kvagents.rules.arbitration.arbiter import Arbiter
+from kvagents.rules.arbitration.bids import Bid
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.model.facts import Facts, Unknown
 from kvagents.rules.model.gaps import Gaps
-from kvagents.rules.model.running import ON_TIME_S, RuleError, Running, UrgentError
-from kvagents.rules.model.state import Debt, Stage, Want
+from kvagents.rules.model.running import ON_TIME_S, Running
+from kvagents.rules.model.state import Debt, Stage, State, Want
+from kvagents.rules.model.status import MISSED, RuleError, UrgentError
 from kvagents.rules.parsing.rule import ANSWER, AUTHOR, Write
 from kvnode.core.path import Path
 from kvnode.model.fencing import DEPOSED
 from kvnode.model.outcomes import Outcome, Result
 from kvnode.model.sources import Quality
 
-MISSED: Final = "missed"
-"""The code of the error for something that was due, and has not been done."""
 TOO_LATE: Final = "it was too late to move a door"
 UNREACHED: Final = "its device could not be reached"
 
@@ -79,7 +79,7 @@ class Debts:
         return self._has_newer_value(bid, due) or self._has_newer_choice(bid, due)
 
     def incur(self, running: Running, write: Write, want: Want, due: datetime, now: datetime) -> bool:
-        """Record a debt for a value that was `due`. Return False if it is not of a sort that is owed."""
+        """Record a debt for a value that was `due`. Return False for a value that needs none."""
         rule = running.rule
         if not _is_debt(running, write, want):
             running.state.debts.pop(write.path, None)
@@ -104,7 +104,7 @@ class Debts:
         self._keep(running, write, Debt(write.value, due, due, 0.0, Stage.GIVEN_UP, why=why))
 
     def inherit(self, running: Running, write: Write, due: datetime) -> None:
-        """Take over a constant level that another host has failed to deliver. It lasts as long as its command would."""
+        """Take over a constant level that another host has failed to deliver. The debt lasts as long as a command."""
         known = running.state.debts.get(write.path)
         if write.command in self._device_agents and (known is None or known.due < due):
             late_s = self._device_agents.command_age(write.command).total_seconds()
@@ -250,7 +250,7 @@ class Debts:
     def _still_holds(self, running: Running, now: datetime) -> bool:
         rule = running.rule
         if rule.is_state:
-            return not running.is_in_doubt and running.state.delay_began_at is None
+            return not running.status.is_in_doubt and running.state.delay_began_at is None
         try:
             return rule.only_if is None or self._facts.holds(rule, rule.only_if, now, running.run.given)
         except Unknown:
@@ -348,6 +348,11 @@ class Debts:
             message = f"{what}{write.still(self._facts[path].value)}: {why}"
             return UrgentError(MISSED, message) if is_urgent else RuleError(MISSED, message)
         return None
+
+
+def cancel_all(state: State) -> None:
+    """Stop delivering a rule's values, because the rule has paused, or has begun or ended since."""
+    state.debts = {}
 
 
 def _is_debt(running: Running, write: Write, want: Want) -> bool:

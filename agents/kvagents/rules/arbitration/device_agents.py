@@ -68,7 +68,7 @@ class DeviceAgents:
         """Return the IDs of the choices that a new wish overrides."""
         return tuple(sorted({*self.choices(command), *self._hidden.pop(command, ())}))
 
-    def __contains__(self, command: Path) -> bool:
+    def __contains__(self, command: Any) -> bool:
         return bool(self._records.get(command))
 
     def choices(self, command: Path) -> tuple[str, ...]:

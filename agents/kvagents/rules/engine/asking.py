@@ -9,19 +9,14 @@ from __future__ import annotations
 import secrets
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.toolbox.inbox import KEPT, Answer, Question, entry_of
+from kvagents.rules.model.current_run import QUESTION, TWIN
 from kvagents.rules.model.running import Running
-from kvagents.rules.model.state import answer_input
-from kvagents.rules.parsing.rule import ANSWER, ANSWERED, UNANSWERED, Rule, Step
+from kvagents.rules.parsing.rule import UNANSWERED, Rule, Step
 from kvnode.core.path import Path
-
-QUESTION: Final = "question"
-"""The key of the open question among the given values of a run, and of its ID in a message."""
-TWIN: Final = "twin question"
-"""The key of the same question as another host has asked it. An answer to either counts."""
 
 
 class Asking:
@@ -44,7 +39,7 @@ class Asking:
         if running.run.steps and any(reads_answer(running.rule, expression) for expression in running.rule.expressions):
             waits_until = now + timedelta(seconds=_waiting_s(running.rule, running.run.steps))
             expires = min(expires, waits_until) if "expires" in message else waits_until
-            running.run.given = {**running.run.given, **UNANSWERED, QUESTION: entry_of(path, id)}
+            running.run.ask(entry_of(path, id))
         return {**message, QUESTION: id, "expires": expires}
 
     def receive(self, running: Running) -> None:
@@ -53,21 +48,8 @@ class Asking:
             return
         entries = [running.run.given[key] for key in (QUESTION, TWIN) if key in running.run.given]
         answered = next((entry for entry in entries if entry in self._answers), None)
-        if answered is None:
-            return
-        answer = self._answers[answered]
-        if answered == running.run.given[QUESTION]:  # or else it is withdrawn when the wait ends
-            end(running)
-        running.run.given = {**running.run.given, ANSWER: answer.action, ANSWERED: True}
-        running.state.runs[0].inputs[ANSWER] = answer_input(answer.action, answer.by, answer.via, answer.time)
-
-
-def end(running: Running) -> Path | None:
-    """Make a run stop listening, and return the question that was still open."""
-    entry: Path | None = running.run.given.get(QUESTION)
-    if entry is not None:
-        running.run.given = {name: value for name, value in running.run.given.items() if name not in (QUESTION, TWIN)}
-    return entry
+        if answered is not None:
+            running.run.on_answer(answered, self._answers[answered])
 
 
 def reads_answer(rule: Rule, expression: Expression | None) -> bool:

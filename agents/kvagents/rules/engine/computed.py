@@ -8,7 +8,7 @@ from typing import Any
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.model.facts import Explained, Facts, Undecided, Unknown
 from kvagents.rules.model.gaps import Gaps
-from kvagents.rules.model.running import RuleError, Running
+from kvagents.rules.model.running import Running
 from kvagents.rules.parsing.rule import AUTHOR
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -18,9 +18,8 @@ from kvnode.model.literals import MISFIT, Misfit
 def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: datetime) -> None:
     """Write the results that have changed. A value without a result is deleted, so that nothing trusts it."""
     running.watch_clock(now)
-    running.error = None
-    running.cause = "compute"
-    running.reason = "its values are current"
+    running.status.resolve()
+    running.status.note(cause="compute", reason="its values are current")
     running.undecided_results = set()
     for write in running.rule.writes:
         key = str(write.path)
@@ -32,14 +31,13 @@ def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: d
             continue
         except Unknown as error:
             value = ABSENT
-            running.error = RuleError(error.code, str(error))
-            running.reason = str(error)
+            running.status.on_unknown(error)
         except Misfit as error:
             value = ABSENT
-            running.error = RuleError(MISFIT, f"{write.path}: {error}")
-            running.reason = str(error)
+            running.status.report(MISFIT, f"{write.path}: {error}")
+            running.status.note(reason=str(error))
         if value is ABSENT:
-            if running.error is not None and running.error.code == Explained.code:
+            if running.status.error is not None and running.status.error.code == Explained.code:
                 facts.explained.add(write.path)
             else:
                 facts.explained.discard(write.path)

@@ -10,7 +10,8 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from kvagents.framework.planning.stored_times import ClockStep, StoredTimes
-from kvagents.rules.model.running import Phase, Running
+from kvagents.rules.engine import loop_guard
+from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import FIELDS
 from kvagents.rules.model.stored import Correction
 
@@ -46,19 +47,9 @@ def recall(running: Running, times: StoredTimes | None, now: datetime) -> None:
 
 def shift(running: Running, step: ClockStep) -> None:
     """Move the rule's times by a step of the clock."""
-    state = running.state
-    now = step.now
     _correct(running, _Stepped(step))
-    running.run.step_at = running.run.step_at and step.deadline(running.run.step_at)
-    running.unsure_until = running.unsure_until and running.unsure_until + step.size
-    if step.is_first_setting and running.phase is Phase.STEADY:
-        running.phase = Phase.CLOCK_SET
-    running.foreign_runs.clear()
-    if state.handled_until is not None and running.done_ahead is not None and running.done_ahead <= now:
-        state.handled_until = max(state.handled_until, running.done_ahead)
-        running.done_ahead = None
-    running.forget_future(now)
-    running.is_dirty = True
+    running.on_clock_step(step)
+    loop_guard.forget_runs(running)
 
 
 def _correct(running: Running, correction: Correction) -> None:

@@ -9,12 +9,14 @@ that long. So if the start or the end of its delay was hidden by an outage, it w
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
+from kvagents.rules.model.current_run import UNKNOWN_AGE
 from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import CONDITION
 from kvagents.rules.parsing.rule import Step, only_closes
 
 _ON_TIME: Final = timedelta(seconds=DEFAULT_COMMAND_AGE_S)
@@ -42,3 +44,20 @@ def end(running: Running, key: str, ends_at: datetime, now: datetime) -> timedel
     """Return at most how long ago a delay would have ended without outages."""
     unseen = timedelta(seconds=running.state.unseen_s.pop(key, 0))
     return now - ends_at + max(unseen, running.unknown_age(ends_at - unseen))
+
+
+def keep_only(running: Running, keys: Container[str]) -> None:
+    """Forget the ages of all delays but these, because their conditions no longer hold."""
+    running.state.unseen_s = {key: seconds for key, seconds in running.state.unseen_s.items() if key in keys}
+
+
+def on_edit(running: Running, edge_ends: Mapping[str, datetime], now: datetime) -> None:
+    """Let ``for`` and ``linger`` keep their beginnings. A delay that the edit itself has ended moves no door."""
+    rule = running.rule
+    state = running.state
+    ends = dict(edge_ends)
+    if state.delay_began_at is not None:
+        ends[CONDITION] = state.delay_began_at + timedelta(seconds=rule.linger_s if state.active else rule.for_s)
+    for key, ends_at in ends.items():
+        if ends_at <= now:
+            state.unseen_s[key] = UNKNOWN_AGE.total_seconds()

@@ -20,17 +20,18 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework import shown
-from kvagents.rules.arbitration.debts import MISSED
+from kvagents.rules.arbitration import bids, overrides
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.arbitration.reconciler import NOT_MOVED
-from kvagents.rules.engine import places
+from kvagents.rules.engine import footprints
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.meetings import question_of
 from kvagents.rules.engine.steps import Steps
+from kvagents.rules.model.current_run import UNKNOWN_AGE, last_writes
 from kvagents.rules.model.facts import Facts, Unknown
-from kvagents.rules.model.footprint import Setting, Undone, is_level, source_of
-from kvagents.rules.model.running import UNKNOWN_AGE, RuleError, Running
+from kvagents.rules.model.footprint import Setting, is_level, source_of
+from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import PendingSteps, Want
+from kvagents.rules.model.status import MISSED, NOT_MOVED
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, Earlier, Send, Step, Write, are_levels
 from kvnode.core.path import Path
 from kvnode.model.literals import Misfit
@@ -52,10 +53,7 @@ class Interruptions:
 
     def resume(self, running: Running, question: Path | None, now: datetime) -> None:
         """Take up the stored run of a rule. If it cannot go on, withdraw the `question` that it has waited for."""
-        state = running.state
-        if state.lapsed:  # the delayed steps of its else are not stored
-            for setting in state.footprint.values():
-                setting.is_dropped |= setting.end is not None
+        footprints.on_resume(running)
         self.report_lost_time(running, now)
         self._resume(running, now)
         self._steps.note_ends(running, now)
@@ -65,13 +63,13 @@ class Interruptions:
     def report_lost_time(self, running: Running, now: datetime) -> None:
         """Open an error if a stop has taken more from a run than both ``late`` and ten minutes."""
         progress = running.state.progress
-        undone = _undone(running)
+        undone = footprints.undone(running)
         if progress is None or not undone or self._facts.awaits_time_server:
             return
         lost_s = (min(now, progress.end) - min(value.time for value in undone.values())).total_seconds()
         if lost_s > max(running.rule.late_s, DEFAULT_LATE_S):
             outputs = ", ".join(map(str, undone))
-            running.error = RuleError(MISSED, f"a stop has cut {lost_s / 60:.0f} minutes from the run of {outputs}")
+            running.status.report(MISSED, f"a stop has cut {lost_s / 60:.0f} minutes from the run of {outputs}")
 
     def end_if_late(self, running: Running, now: datetime) -> None:
         """Give up a run whose next step is too late, now that the time is known."""
@@ -87,9 +85,9 @@ class Interruptions:
         if outputs:
             self._steps.abandon(running, now)
             self._steps.interrupt(running, now)
-            state.forget_undone()
+            footprints.forget_undone(running)
             why = "no time server has said how long the power was off"
-            running.error = RuleError(MISSED, f"the run of {', '.join(outputs)} was cut short: {why}")
+            running.status.report(MISSED, f"the run of {', '.join(outputs)} was cut short: {why}")
 
     def _may_be_lost(self, path: Path, setting: Setting) -> bool:
         if not setting.is_temporary:
@@ -106,26 +104,23 @@ class Interruptions:
     def _resume(self, running: Running, now: datetime) -> None:
         rule = running.rule
         state = running.state
-        progress = running.state.progress
+        progress = state.progress
         if progress is None and state.runs:  # an earlier version stored the results of steps that had not begun, too
-            waiting = {write.command for write in rule.writes if write.path not in state.runs[0].wrote}
-            state.undo_values = {
-                command: value for command, value in state.undo_values.items() if command not in waiting
-            }
+            wrote = state.runs[0].wrote
+            running.run.drop_undo_values({write.command for write in rule.writes if write.path not in wrote})
         steps = () if progress is None else progress.remaining(rule)
-        can_continue = steps and state.runs and not running.suspended_until(now)
-        if progress is None or not can_continue:
-            state.is_edited &= progress is None
-            self._steps.abandon(running, now)
-            self._steps.interrupt(running, now)
+        can_continue = steps and state.runs and not running.paused_until(now)
+        if progress is not None and can_continue and self._is_in_time(running, progress, now):
+            running.run.resume(progress, now, awaits_time_server=self._facts.awaits_time_server)
+            self._steps.save_progress(running, now)
             return
-        can_skip_ahead = _undone(running) and are_levels(steps) and now < progress.end
-        if can_skip_ahead or not running.is_too_late(progress.due, self._facts, now):
-            self._continue(running, steps, progress, now)
-            return
+
         self._steps.abandon(running, now)
         self._steps.interrupt(running, now)
-        state.is_edited = False
+        if progress is not None:
+            running.run.forget_edit()
+        if progress is None or not can_continue:
+            return
         self._switch_off_overdue(running, steps, progress.due, now)
         has_same_effect = all(_is_wanted(act, state.wants.get(act.path)) for step in steps for act in step.acts)
         if not has_same_effect:
@@ -135,34 +130,27 @@ class Interruptions:
         """Open an error for the rest of a run. For plain values, it lasts only while their devices differ."""
         why = "the rest of a run was missed while the agent was down"
         if running.rule.is_state or not are_levels(steps):
-            running.error = RuleError(MISSED, why)
+            running.status.report(MISSED, why)
             return
         last_acts = {act.path: act for step in steps for act in step.acts}
         undone = tuple(act for act in last_acts.values() if not _is_wanted(act, running.state.wants.get(act.path)))
         self._executor.miss(running, [Step(acts=undone)], due, why)
 
-    def _continue(self, running: Running, steps: Sequence[Step], progress: PendingSteps, now: datetime) -> None:
-        finish = running.state.undo_values
-        running.run.begin(steps, now, progress.given, frozenset())
-        running.run.before = {
-            write.path: finish[write.command] for write in running.rule.writes if write.command in finish
-        }
-        running.run.did = progress.did
-        running.run.step_at = min(progress.due, now + timedelta(seconds=steps[0].wait_s))
-        # A run that has switched something on must not be late in switching it off.
-        running.run.awaits_time_server = self._facts.awaits_time_server and not finish
-        self._steps.save_progress(running, now)
+    def _is_in_time(self, running: Running, progress: PendingSteps, now: datetime) -> bool:
+        """Return True if a run's next step is not too late, or if an undone run of levels can skip ahead."""
+        can_skip_ahead = footprints.undone(running) and are_levels(progress.remaining(running.rule))
+        return bool(can_skip_ahead and now < progress.end) or not running.is_too_late(progress.due, self._facts, now)
 
     def _switch_off_overdue(self, running: Running, steps: Sequence[Step], due: datetime, now: datetime) -> None:
         """Switch off what the missed `steps` would have left off by now. The first of them was `due` at that time."""
-        last_writes: dict[Path, Write] = {}
+        overdue: dict[Path, Write] = {}
         due -= timedelta(seconds=steps[0].wait_s)
         for step in steps:
             due += timedelta(seconds=step.wait_s)
             if due > now or step.cases:
                 break
-            last_writes |= {act.path: act for act in step.acts if isinstance(act, Write)}
-        for write in last_writes.values():
+            overdue |= last_writes([step])
+        for write in overdue.values():
             is_on = self._facts[write.path].value is True
             switches_off = write.value is False and not write.is_action
             if is_on and switches_off and not write.habits.needs_cause(False):
@@ -171,19 +159,12 @@ class Interruptions:
     # -- the outputs -----------------------------------------------------------------------------------------------
 
     def before_evaluation(self, running: Running, now: datetime) -> Dropped:
-        """Return the outputs that a resumed rule has dropped, and note the values of those that it now borrows."""
-        rule = running.rule
+        """Return the outputs that a resumed rule has dropped, and note the base values of its new overrides."""
         state = running.state
-        dropped = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
-        for path, setting in dropped.items():
-            del state.footprint[path]
-            state.wants.pop(path, None)
-            if setting.is_override and setting.end is not None:
-                setting.end = state.restore_values.get(path, setting.end)
+        dropped = footprints.take_dropped(running)
+        bids.keep_only(state, state.wants.keys() - dropped.keys())
         if state.is_edited and running.is_in_force:
-            for write in rule.writes:
-                if write.path in rule.restored_outputs and write.path not in state.footprint:
-                    state.restore_values[write.path] = self._outputs.base_value(running, write, now)
+            overrides.before_catching_up(running, lambda write: self._outputs.base_value(running, write, now))
         return dropped
 
     def release(self, running: Running, dropped: Dropped, now: datetime) -> None:
@@ -195,42 +176,40 @@ class Interruptions:
             is_part = any(other.device == setting.device and other.end is not None for other in dropped.values())
             if setting.is_temporary and setting.end is None and not is_part:
                 what = f"{path} stays at {shown(setting.value)}"
-                running.error = RuleError(NOT_MOVED, f"{what}: an edit has taken it from the rule, so set it yourself")
+                running.status.report(NOT_MOVED, f"{what}: an edit has taken it from the rule, so set it yourself")
 
     def catch_up(self, running: Running, now: datetime) -> None:
         """Set what an interruption has undone or an edit has changed, once the rule knows that it goes on."""
         state = running.state
-        run = running.run
-        if not (state.is_edited or _undone(running)) or self._must_wait(running, now):
+        if not (state.is_edited or footprints.undone(running)) or self._must_wait(running, now):
             return
         reopened = self._to_set_again(running)
         writes = dict(reopened)
         is_in_do = bool(state.runs) and state.runs[0].did == "do"
         if state.is_edited and is_in_do and running.is_in_force:
-            run.given = running.slot_values() or run.given
+            running.run.follow_slot(running.slot_values())
             writes |= self._changed(running, now)
         sources = {path: state.footprint[path].source for path in reopened if writes[path] is reopened[path]}
-        state.is_edited = False
-        state.forget_undone()
+        running.run.catch_up(has_writes=bool(writes))
+        footprints.forget_undone(running)
         if not writes:
             return
-        run.is_delayed = True  # this makes them wishes, since a device may still be reconnecting
-        # The unknown age keeps them from moving a door, also through a helper and another rule.
+
+        # The unknown age keeps the writes from moving a door, also through a helper and another rule.
         self._executor.execute(running, Step(acts=tuple(writes.values())), now - UNKNOWN_AGE, now)
-        for path, source in sources.items():
-            state.footprint[path].source = source
+        footprints.keep_sources(running, sources)
         self._steps.save_progress(running, now)
 
     def _must_wait(self, running: Running, now: datetime) -> bool:
-        if running.suspended_until(now) or running.run.awaits_time_server:
+        if running.paused_until(now) or running.run.awaits_time_server:
             return True
-        return running.is_in_doubt and not (running.state.active and running.rule.keeps_when_stale)
+        return running.status.is_in_doubt and not (running.state.active and running.rule.keeps_when_stale)
 
     def _to_set_again(self, running: Running) -> dict[Path, Write]:
         """Return the undone values that a later step will still end, unless something else has set their outputs."""
-        later = places.last_writes(running.run.steps)
+        later = last_writes(running.run.steps)
         writes = {}
-        for path, undone in _undone(running).items():
+        for path, undone in footprints.undone(running).items():
             setting = running.state.footprint[path]
             if path not in later or self._outputs.is_changed_by_rule(running, path, setting):
                 continue
@@ -242,7 +221,7 @@ class Interruptions:
         """Return the actions up to the run's place that differ from those which were carried out."""
         rule = running.rule
         writes = {}
-        for path, write in places.writes_in_force(running, list(running.run.steps)).items():
+        for path, write in running.run.writes_in_force(list(running.run.steps)).items():
             setting = running.state.footprint.get(path)
             if setting is not None and setting.source == source_of(rule, write):
                 continue
@@ -252,7 +231,7 @@ class Interruptions:
             elif write.shows_position and not rule.is_safety:
                 writes[path] = write  # it is withheld, with an error for as long as the door differs
             elif write.habits.needs_cause(write.value) and path not in running.state.runs[0].wrote:
-                running.error = RuleError(NOT_MOVED, f"{path} was not set, because an edit moves no door")
+                running.status.report(NOT_MOVED, f"{path} was not set, because an edit moves no door")
         return writes
 
     def _waits_behind_person(self, running: Running, write: Write, now: datetime) -> bool:
@@ -264,13 +243,9 @@ class Interruptions:
             wish = state.wants.get(path)
             with suppress(Unknown, Misfit):
                 if wish is not None and wish.is_wish and setting.undone is None:
-                    state.wants[write.path] = replace(wish, value=self._executor.value_of(running, write, now))
+                    bids.Bid(running, write, wish).change_value(self._executor.value_of(running, write, now))
             return True
         return False
-
-
-def _undone(running: Running) -> dict[Path, Undone]:
-    return {path: setting.undone for path, setting in running.state.footprint.items() if setting.undone is not None}
 
 
 def _is_wanted(act: Write | Send, want: Want | None) -> bool:

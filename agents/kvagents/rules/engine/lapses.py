@@ -18,8 +18,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from kvagents.framework.toolbox.inbox import asks
-from kvagents.rules.engine.asking import QUESTION
-from kvagents.rules.engine.places import writes_in_force
+from kvagents.rules.model.current_run import QUESTION
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import PendingSteps, State
 from kvagents.rules.parsing.rule import Earlier, Rule, Send, Step, Write
@@ -50,7 +49,7 @@ def steps_at_return(
     """Return what puts back the `given_up` devices, and continues a run that was `interrupted`."""
     rule = running.rule
     rest = () if interrupted is None else interrupted.remaining(rule)
-    in_force = writes_in_force(running, rest).values()
+    in_force = running.run.writes_in_force(rest).values()
     acts: list[Write | Send] = [write for write in in_force if _is_set_again(rule, given_up, write)]
     if interrupted is None or not rest:
         return Resumption(Step(acts=tuple(acts)), (), now)

@@ -13,7 +13,7 @@ from itertools import takewhile
 from typing import Final
 
 from kvagents.rules.engine.steps import Steps
-from kvagents.rules.model.running import RuleError, Running
+from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import SUSPENSION
 from kvnode.core.path import Path
 
@@ -34,7 +34,7 @@ class LoopGuard:
     def may_run(self, running: Running, now: datetime, *, is_counted: bool = False) -> bool:
         """Count a run against the loop limits. If it exceeds one, suspend the rule and return False."""
         if running.rule.is_safety:
-            running.chain = (running.rule.name,)
+            begin_chain(running)
             return True
         running.chain = (*running.chain, running.rule.name)
         recent = running.foreign_runs
@@ -53,13 +53,9 @@ class LoopGuard:
         return False
 
     def _suspend(self, running: Running, why: str, now: datetime) -> None:
-        running.error = RuleError("loop", f"{why}: {running.rule.name} is suspended for 10 minutes")
+        running.status.report("loop", f"{why}: {running.rule.name} is suspended for 10 minutes")
         running.state.suspended_until = now + SUSPENSION
-        running.timers.schedule_at = running.state.suspended_until
-        running.timers.delay_ends_at = None
-        running.timers.clock_at = None
-        running.timers.edge_at = None
-        running.state.repeat = None
+        running.sleep_until(now + SUSPENSION)
         self._steps.interrupt(running, now)
         running.chain = ()
         running.foreign_runs.clear()
@@ -73,3 +69,30 @@ class LoopGuard:
         loop = set(takewhile(lambda other: other != name, reversed(earlier)))
         others = (other.rule for other in self._rules.values() if other.rule.name in loop)
         return any(other.written is not None and other.written > written for other in others)
+
+
+def on_cause(running: Running, chain: tuple[str, ...]) -> None:
+    """Note the rules behind a change of an input. The longest chain counts for the next evaluation."""
+    running.chain = max(running.chain, chain, key=len)
+
+
+def begin_chain(running: Running) -> None:
+    """Make a run the first of its chain, because the run is exempt from the limits."""
+    running.chain = (running.rule.name,)
+
+
+def begin_evaluation(running: Running) -> None:
+    """End a suspension that is over, with its error."""
+    if running.state.suspended_until is not None:
+        running.state.suspended_until = None
+        running.status.resolve()
+
+
+def end_evaluation(running: Running) -> None:
+    """Forget the chain, so that a later timer does not continue the chain."""
+    running.chain = ()
+
+
+def forget_runs(running: Running) -> None:
+    """Start counting runs anew, after a step of the clock."""
+    running.foreign_runs.clear()

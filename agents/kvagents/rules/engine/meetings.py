@@ -11,15 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime
-from typing import Any, Final
 
 from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvagents.framework.toolbox.inbox import entry_of
-from kvagents.rules.engine.asking import QUESTION, TWIN
+from kvagents.rules.arbitration import overrides
+from kvagents.rules.model.current_run import QUESTION
 from kvagents.rules.model.footprint import is_level
 from kvagents.rules.model.running import Running
-from kvagents.rules.model.state import FIELDS, State, Want
-from kvagents.rules.model.stored import Merge
+from kvagents.rules.model.state import State, Want
 from kvagents.rules.parsing.rule import ANSWER, Rule, Write
 from kvnode.core.path import Path
 
@@ -35,7 +34,7 @@ def continues_from(rule: Rule, own: State, other: State, started: datetime) -> b
     if not _has_run_unseen(own, other):
         is_first_run = rule.is_state and own.since is None and other.active
         return ran_at < started or is_first_run or question_of(other) is not None
-    has_restored_override = not own.active and other.active and bool(_borrowed_notes(own, other))
+    has_restored_override = not own.active and other.active and bool(overrides.hidden_values(own, other))
     return ran_at < started and has_restored_override
 
 
@@ -78,48 +77,13 @@ def corrections(running: Running, other: State, started: datetime) -> dict[Path,
     return values
 
 
-def take_facts(running: Running, other: State, started: datetime) -> None:
-    """Correct a rule's own state by what the other host knows, as each field declares."""
-    for field in FIELDS:
-        if field.merge is not Merge.OWN:
-            setattr(running.state, field.name, _MERGES[field.merge](field.name, running, other, started))
-    running.unsure_notes = {}
-    question = question_of(other) or _answered_question(running.state, other)
-    if question is not None and running.run.given.get(QUESTION) not in (None, question):
-        running.run.given = {**running.run.given, TWIN: question}
-
-
-def has_only_other_run(running: Running, other: State) -> bool:
-    """Return True if the other host's last run of a triggered rule is not this one's, and none is in progress here."""
-    return other.runs[:1] != running.state.runs[:1] and not running.run.steps and not running.rule.is_state
-
-
-def _earlier_delay(name: str, running: Running, other: State, started: datetime) -> Any:
-    began_there = getattr(other, name)
-    has_started_alone = running.unsure_until is not None
-    was_waiting_there = began_there is not None and began_there < started
-    if has_started_alone and was_waiting_there and other.since == running.state.since:
-        return began_there
-    return getattr(running.state, name)
-
-
-def _below_loans(name: str, running: Running, other: State, started: datetime) -> Any:
-    notes = getattr(running.state, name) | _borrowed_notes(running.state, other)
-    for path, stored in running.unsure_notes.items():
-        if other.since == running.state.since and notes.get(path) == stored:
-            notes[path] = getattr(other, name).get(path, stored)
-    return notes
-
-
-def _unfinished_run(name: str, running: Running, other: State, started: datetime) -> Any:
-    return getattr(other if has_only_other_run(running, other) else running.state, name)
-
-
-_MERGES: Final = {
-    Merge.EARLIER_DELAY: _earlier_delay,
-    Merge.BELOW_LOANS: _below_loans,
-    Merge.UNFINISHED_RUN: _unfinished_run,
-}
+def take_facts(running: Running, other: State, started: datetime) -> bool:
+    """Correct a rule's own state by the `other` host's facts. Return True if that host's last run must be undone."""
+    if running.unsure_until is not None:
+        running.activation.merge(other, started)
+    overrides.merge(running, other)
+    running.on_merge()
+    return running.run.merge(other, question_of(other) or _answered_question(running.state, other))
 
 
 def question_of(state: State) -> Path | None:
@@ -138,15 +102,3 @@ def _answered_question(own: State, other: State) -> Path | None:
         if isinstance(message, dict) and QUESTION in message:
             return entry_of(path, message[QUESTION])
     return None
-
-
-def _borrowed_notes(own: State, other: State) -> dict[Path, object]:
-    """Return the other host's values for ``restore``, where this one has noted the borrowed value itself."""
-    notes = {}
-    for path, value in other.restore_values.items():
-        override = other.wants.get(path)
-        if override is None or override.is_restored:
-            continue
-        if path in own.restore_values and own.restore_values[path] in (None, override.value):
-            notes[path] = value
-    return notes

@@ -1,4 +1,4 @@
-"""Finds the place of a run in its rule's text, also after that has been edited. Pure.
+"""Finds the place of a run in its rule's text, also after an edit. Pure.
 
 For example, ``[{front: on}, 20 min, {front: off, back: on}, 20 min, {back: off}]`` is in its 25th minute. If an edit
 shortens both delays to 10 minutes, the run is still in the second one, which keeps its beginning and ends at minute 30.
@@ -7,34 +7,23 @@ If the edit removes the first zone, the footprint shows that the run is in what 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from kvagents.rules.model.current_run import last_writes
 from kvagents.rules.model.footprint import is_level, source_of
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import PendingSteps
 from kvagents.rules.parsing.rule import Send, Step, Write
-from kvnode.core.path import Path
 
 
-def last_writes(steps: Iterable[Step]) -> dict[Path, Write]:
-    """Return the last write to each output."""
-    return {act.path: act for step in steps for act in step.acts if isinstance(act, Write)}
-
-
-def writes_in_force(running: Running, rest: Sequence[Step]) -> dict[Path, Write]:
-    """Return the last write to each output that ``do`` has made before its `rest`."""
+def after_edit(running: Running, pending: PendingSteps | None, *, has_same_shape: bool) -> PendingSteps | None:
+    """Return the steps of the present text that are left of a run, or None if the run has no place there."""
+    if pending is None:
+        return None
     rule = running.rule
-    if any(step.cases for step in rule.do):
-        return last_writes(step for step in rule.do if step.number in running.state.taken_steps)
-    return last_writes(rule.do[: rest[0].number] if rest else rule.do)
-
-
-def after_edit(running: Running, pending: PendingSteps, *, has_same_shape: bool) -> PendingSteps | None:
-    """Return the steps of the present text that are left of a run, or None if the run has no place in it."""
-    rule = running.rule
-    steps = rule.do if pending.did == "do" else rule.otherwise
+    steps = rule.steps_of(pending.did)
     rest = pending.by_position(steps) if has_same_shape else _by_footprint(running, steps)
     if not rest:
         return None

@@ -8,10 +8,10 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.engine import gestures
+from kvagents.rules.engine import gestures, loop_guard
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.facts import Facts, Unknown
-from kvagents.rules.model.running import UNKNOWN_FOR, GestureStart, RuleError, Running
+from kvagents.rules.model.running import UNKNOWN_FOR, GestureStart, Running
 from kvagents.rules.model.state import PendingSteps
 
 
@@ -32,20 +32,21 @@ class Repeats:
             running.gesture_start = GestureStart(now, signs)
 
     def advance(self, running: Running, now: datetime) -> None:
-        """Run ``do`` again when that is due. It waits while the condition is in doubt, or a run is in progress."""
+        """Run ``do`` again when a repetition is due, unless the rule is in doubt or a run is in progress."""
         rule = running.rule
         state = running.state
-        running.timers.repeat_at = None
+        if state.suspended_until is not None:
+            state.repeat = None
         if state.repeat is None and state.active and rule.repeat_s:  # an edit has added repeat
             state.repeat = PendingSteps("do", (), now + timedelta(seconds=rule.repeat_s))
         if state.repeat is not None and not self._should_continue(running, state.repeat, now):
             state.repeat = None
         is_about_to_end = state.delay_began_at is not None
-        must_wait = running.is_in_doubt or is_about_to_end or running.run.steps
+        must_wait = running.status.is_in_doubt or is_about_to_end or running.run.steps
         if state.repeat is None or must_wait:
             return
         if state.repeat.due <= now:
-            running.chain = (rule.name,)
+            loop_guard.begin_chain(running)
             self._steps.start(running, "do", "repeat", now, state.repeat.given)
             interval = timedelta(seconds=rule.repeat_s)
             due = state.repeat.due + interval
@@ -53,12 +54,11 @@ class Repeats:
             if has_fallen_behind:
                 due = now + interval
             state.repeat = replace(state.repeat, due=due)
-        running.timers.repeat_at = state.repeat.due
+        running.wake_at(state.repeat.due)
 
     def _should_continue(self, running: Running, repeat: PendingSteps, now: datetime) -> bool:
         """Check ``until`` of a rule with ``when`` or ``at``. A long outage ends its repetitions, too."""
         rule = running.rule
-        state = running.state
         if gestures.is_over(running, self._facts, self._outputs, now):
             running.gesture_start = None
             return False
@@ -68,13 +68,17 @@ class Repeats:
         try:
             is_over = self._facts.is_reached(rule, rule.until, running.began_at(now), now, repeat.given)
         except Unknown as error:
-            running.error = RuleError(error.code, str(error))
-            running.is_in_doubt = True
-            state.unknown_since = state.unknown_since or now
+            running.status.report(error.code, str(error))
+            running.status.await_result()
+            running.activation.on_unknown(now)
             return True
-        if state.unknown_since is not None:
-            is_over |= now - state.unknown_since > UNKNOWN_FOR
-            state.unknown_since = None
-            running.error = None
+        if (unknown_since := running.activation.end_unknown()) is not None:
+            is_over |= now - unknown_since > UNKNOWN_FOR
+            running.status.resolve()
         was_down = running.was_away and (now - repeat.due).total_seconds() > rule.late_s
         return not is_over and not was_down
+
+
+def stop_repeating(running: Running) -> None:
+    """Cancel the next repetition."""
+    running.state.repeat = None

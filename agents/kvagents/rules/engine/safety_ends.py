@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.branches import certain_steps
-from kvagents.rules.engine.places import last_writes
+from kvagents.rules.model.current_run import last_writes
 from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.running import Running
 from kvagents.rules.parsing.rule import Earlier, Step, Write

@@ -19,17 +19,18 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from kvagents.rules.arbitration.debts import MISSED
+from kvagents.rules.arbitration import debts
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.engine import delays, lapses
-from kvagents.rules.engine.asking import QUESTION
+from kvagents.rules.engine import delays, footprints, lapses
 from kvagents.rules.engine.loop_guard import LoopGuard
-from kvagents.rules.engine.repeats import Repeats
+from kvagents.rules.engine.repeats import Repeats, stop_repeating
 from kvagents.rules.engine.steps import Steps
-from kvagents.rules.model.facts import INPUT_CODES, Facts, Undecided, Unknown
+from kvagents.rules.model.current_run import QUESTION, UNKNOWN_AGE
+from kvagents.rules.model.facts import Facts, Undecided, Unknown
 from kvagents.rules.model.gaps import Gaps
-from kvagents.rules.model.running import UNKNOWN_AGE, UNKNOWN_FOR, RuleError, Running
+from kvagents.rules.model.running import UNKNOWN_FOR, Running
 from kvagents.rules.model.state import CONDITION
+from kvagents.rules.model.status import MISSED
 from kvagents.rules.parsing.rule import Rule, Step, Write
 from kvnode.core.path import Path
 
@@ -49,7 +50,6 @@ class StateRules:
 
     def evaluate(self, running: Running, now: datetime) -> None:
         """Activate or deactivate a rule, or set the timer for its delay."""
-        running.timers.delay_ends_at = None
         try:
             wanted = self._should_be_active(running, now)
         except Unknown as error:
@@ -61,27 +61,22 @@ class StateRules:
 
     def _follow(self, running: Running, wanted: bool, now: datetime) -> None:
         """Act on a condition that has a result."""
-        rule = running.rule
         state = running.state
-        state.unknown_since = None
-        if running.error is None or running.error.code in INPUT_CODES:
-            running.error = self._input_error(running, now)
-        if rule.waits_for_change and state.since is None:
-            state.active = wanted
-            state.since = now
+        running.status.on_inputs_known(self._lacking_inputs(running, now))
+        running.activation.on_result(wanted, now)
         if state.lapsed:
             self._on_inputs_back(running, wanted, now)
         if wanted == state.active:
-            state.delay_began_at = None
             if state.unseen_s:
-                state.unseen_s = {}
+                delays.keep_only(running, ())
             return
+
         ends_at = self._end_of_delay(running, wanted, now)
         if now < ends_at:
-            running.timers.delay_ends_at = ends_at
+            running.wake_at(ends_at)
         elif self._guard.may_run(running, now):
             late_by = delays.end(running, CONDITION, ends_at, now)
-            why = running.cause if wanted else running.reason
+            why = running.status.cause if wanted else running.status.reason
             self.set_active(running, wanted, why, now, late_by=late_by)
 
     def _end_of_delay(self, running: Running, wanted: bool, now: datetime) -> datetime:
@@ -94,10 +89,14 @@ class StateRules:
         if state.delay_began_at is None:
             began = running.condition_changed_at(self._facts, now)
             age = self._age(running, wanted, now)
-            state.delay_began_at = delays.begin(running, CONDITION, steps, delay_s, began=began, age=age, now=now)
         elif delays.must_watch(steps, delay_s, now - state.delay_began_at - delay):
-            state.delay_began_at = delays.begin(running, CONDITION, steps, delay_s, began=now, age=timedelta(), now=now)
-        return state.delay_began_at + delay
+            began = now
+            age = timedelta()
+        else:
+            return state.delay_began_at + delay
+        began = delays.begin(running, CONDITION, steps, delay_s, began=began, age=age, now=now)
+        running.activation.begin_delay(began)
+        return began + delay
 
     def _age(self, running: Running, wanted: bool, now: datetime) -> timedelta:
         """Return at most how long ago the rule should have begun to wait, for its start or for its end."""
@@ -117,21 +116,19 @@ class StateRules:
     ) -> None:
         """Activate or deactivate a state rule, and start its ``do`` or ``else``, or `only` these steps."""
         state = running.state
-        state.repeat = None
+        stop_repeating(running)
         if is_active:
             if not running.was_away:
-                running.clear_error(MISSED)
-            state.holder = ""
+                running.status.resolve(MISSED)
             self._steps.remember(running, now)
             self._repeats.begin(running, now, {})
         elif not state.lapsed:
             self._outputs.end(running, running.rule.devices)
         if only is None and state.debts:
-            state.debts = {}
-        state.active = is_active
-        state.since = now
-        state.delay_began_at = None
-        running.is_dirty = running.rule.until is not None  # the opposite condition may already hold
+            debts.cancel_all(state)
+        running.activation.switch(is_active, now)
+        if running.rule.until is not None:
+            running.wake_at(now)  # the opposite condition may already hold
         self._steps.start(running, "do" if is_active else "else", why, now, {}, only=only, late_by=late_by)
 
     def _should_be_active(self, running: Running, now: datetime) -> bool:
@@ -139,66 +136,62 @@ class StateRules:
         rule = running.rule
         state = running.state
         if rule.during and not self._is_during(running, now):
-            running.cause = f"during {rule.during_text}"
-            running.reason = f"it is not {rule.during_text}"
+            running.status.note(cause=f"during {rule.during_text}", reason=f"it is not {rule.during_text}")
             return False
         running.watch_clock(now)
         has_begun = state.active or state.lapsed
         if has_begun and rule.until is not None:
-            running.cause = f"until {rule.until.text}"
+            running.status.note(cause=f"until {rule.until.text}")
             is_over = self._facts.is_reached(rule, rule.until, state.since or now, now, {})
-            running.note_result(rule.until, is_over)
+            running.status.on_result(rule.until, is_over)
             return not is_over
-        running.cause = f"during {rule.during_text}"
-        running.reason = f"it is {rule.during_text}"
+        running.status.note(cause=f"during {rule.during_text}", reason=f"it is {rule.during_text}")
         if rule.condition is not None:
-            running.cause = f"while {rule.condition.text}"
+            running.status.note(cause=f"while {rule.condition.text}")
             if rule.until is not None and state.since is not None:
                 holds = self._facts.begins_again(rule, rule.condition, state.since, now)
             else:
                 holds = self._facts.holds(rule, rule.condition, now, {})
-            running.note_result(rule.condition, holds)
+            running.status.on_result(rule.condition, holds)
             if not holds:
                 return False
         if has_begun or rule.only_if is None:
             return True
         holds = self._facts.holds(rule, rule.only_if, now, {})
-        running.note_result(rule.only_if, holds)
+        running.status.on_result(rule.only_if, holds)
         return holds
 
     def _is_during(self, running: Running, now: datetime) -> bool:
         """Return True inside a span of ``during``, and set the timer for the next start or end. Raises Unknown."""
         self._facts.check_clock(running.rule, now)
         spans = [span.look(now, running.rule.place) for span in running.rule.during]
-        running.timers.schedule_at = min((edge for _, edge in spans if edge is not None), default=None)
+        running.wake_at(min((edge for _, edge in spans if edge is not None), default=None))
         return any(is_inside for is_inside, _ in spans)
 
     def _on_inputs_lost(self, running: Running, error: Unknown, now: datetime) -> None:
         """Let ``for`` and ``linger`` run on, but start nothing. An active rule lapses if its inputs stay away."""
         rule = running.rule
         state = running.state
-        running.is_in_doubt = True
-        running.reason = str(error)
-        running.error = RuleError(error.code, str(error))
+        running.status.await_result()
+        running.status.on_unknown(error)
         if isinstance(error, Undecided):
-            state.unknown_since = None  # an agent that is starting has not lost its devices
+            running.activation.end_unknown()  # an agent that is starting has not lost its devices
             return
         if not state.active or rule.keeps_when_stale:
             return
-        if state.unknown_since is None:
-            state.unknown_since = running.inputs_lost_at(self._facts, now)
-        ends_at = (state.delay_began_at or state.unknown_since) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
+
+        unknown_since = running.activation.on_unknown(running.inputs_lost_at(self._facts, now))
+        ends_at = (state.delay_began_at or unknown_since) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
         given_up = self._given_up(rule)
         if now < ends_at:
-            running.timers.delay_ends_at = ends_at
+            running.wake_at(ends_at)
         elif QUESTION in running.run.given and not state.undo_values and not self._has_set(running, given_up):
-            running.timers.delay_ends_at = now + UNKNOWN_FOR  # ending would only take the question away
+            running.wake_at(now + UNKNOWN_FOR)  # ending would only take the question away
         elif self._guard.may_run(running, now):
-            state.lapsed = True
-            state.interrupted = state.progress
-            self._steps.note_undoing(running, now)
+            running.activation.lapse()
+            footprints.note_undoing(running, self._outputs, now)
             self._outputs.end(running, given_up)
-            self.set_active(running, False, running.reason, now, lapses.steps_at_loss(running))
+            self.set_active(running, False, running.status.reason, now, lapses.steps_at_loss(running))
 
     def _has_set(self, running: Running, devices: set[Path]) -> bool:
         return any(write.device in devices and write.path in running.state.wants for write in running.rule.writes)
@@ -206,34 +199,30 @@ class StateRules:
     def _on_inputs_back(self, running: Running, wanted: bool, now: datetime) -> None:
         """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
         rule = running.rule
-        state = running.state
-        interrupted = state.interrupted
-        state.lapsed = False
-        state.interrupted = None
+        interrupted = running.activation.recover()
         given_up = self._given_up(rule)
         if wanted:
             again, rest, due = lapses.steps_at_return(running, interrupted, given_up, now)
-            self.set_active(running, True, running.cause, now, [again, *rest], late_by=UNKNOWN_AGE)
+            self.set_active(running, True, running.status.cause, now, [again, *rest], late_by=UNKNOWN_AGE)
             if rest:
                 self._steps.reschedule(running, due, now)
             return
-        state.debts = {}
+        debts.cancel_all(running.state)
         self._outputs.end(running, rule.devices.keys() - given_up)
         steps = lapses.steps_held_over(running)
         if any(step.acts for step in steps):
             late_by = self._age(running, wanted, now)
-            self._steps.start(running, "else", running.reason, now, {}, only=steps, late_by=late_by)
+            self._steps.start(running, "else", running.status.reason, now, {}, only=steps, late_by=late_by)
 
     def _given_up(self, rule: Rule) -> set[Path]:
         """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""
         devices = {act.device for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
         return devices | {device for device in rule.devices if len(self._outputs.writers(device)) > 1}
 
-    def _input_error(self, running: Running, now: datetime) -> RuleError | None:
-        """Report the inputs that a condition has had to do without."""
+    def _lacking_inputs(self, running: Running, now: datetime) -> Unknown | None:
+        """Describe the inputs that a condition has had to do without."""
         rule = running.rule
         condition = rule.until if running.state.active and rule.until is not None else rule.condition
-        if condition is None or running.cause.startswith("during"):
+        if condition is None or running.status.cause.startswith("during"):
             return None
-        doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used), now))
-        return None if doubt is None or isinstance(doubt, Undecided) else RuleError(doubt.code, str(doubt))
+        return self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used), now))

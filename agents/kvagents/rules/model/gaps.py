@@ -26,8 +26,9 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.stored_times import ClockStep
+from kvagents.rules.model.current_run import UNKNOWN_AGE
 from kvagents.rules.model.facts import MISSING, Fact, Facts, Unknown
-from kvagents.rules.model.running import UNKNOWN_AGE, LastEvaluation, Running, SeenChange
+from kvagents.rules.model.running import LastEvaluation, Running, SeenChange
 from kvagents.rules.parsing.rule import AUTHOR, TIME_NAMES, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SERVER_WAIT_S
@@ -150,7 +151,7 @@ class Gaps:
     # -- conditions ----------------------------------------------------------------------------------------------
 
     def baseline(self, watched_until: datetime) -> LastEvaluation:
-        """Return the look from which the conditions of a starting rule count."""
+        """Return the evaluation from which the conditions of a starting rule count."""
         return LastEvaluation(self._revision, watched_until, is_own=False)
 
     def knows(self, running: Running, key: str, now: datetime) -> None:
@@ -171,14 +172,14 @@ class Gaps:
         rule = running.rule
         if not self.matter or not rule.may_lead_to_doors:
             return timedelta()
-        look = running.last_evaluations.get(key, running.baseline)
-        changes = dict(self._changes_since(look, rule, conditions))
+        last = running.last_evaluations.get(key, running.baseline)
+        changes = dict(self._changes_since(last, rule, conditions))
         times = [self.changed_at(rule, change, now) for change in changes.values()]
         times.append(running.state.undecided_since.get(key, now))
-        if not look.is_own:
-            times.append(look.time)
+        if not last.is_own:
+            times.append(last.time)
         elif not changes:
-            times.append(look.time + MINUTE)
+            times.append(last.time + MINUTE)
         earliest = min(times)
         if now - earliest <= PROMPT:
             return timedelta()
@@ -191,13 +192,13 @@ class Gaps:
         return now - earliest
 
     def _changes_since(
-        self, look: LastEvaluation, rule: Rule, conditions: Sequence[Expression]
+        self, last: LastEvaluation, rule: Rule, conditions: Sequence[Expression]
     ) -> Iterator[tuple[Path, SeenChange]]:
         names = {name for condition in conditions for name in condition.used}
         for name in names & rule.inputs.keys():
             for path in self._facts.paths_of(rule.inputs[name]):
                 change = self._changes.get(path)
-                if change is not None and change.revision > look.revision:
+                if change is not None and change.revision > last.revision:
                     yield path, change
 
     def _is_needed(self, rule: Rule, path: Path, change: SeenChange, results: Callable[[], list[Any]]) -> bool:
@@ -221,6 +222,11 @@ class Gaps:
             except Unknown:
                 results.append(None)
         return results
+
+
+def distrust(running: Running, key: str, now: datetime) -> None:
+    """Make the next result of a rule's condition too old for a door."""
+    running.state.undecided_since[key] = now - UNKNOWN_AGE
 
 
 def _last_known_at(fact: Fact, noticed_at: datetime) -> datetime:

@@ -1,12 +1,12 @@
 """The persistent state of a rule: its entry ``@.rules.NAME.RULE``. Pure.
 
-The entry has everything that the rule needs to continue after a restart, including timers, and a trace of its last
-runs. Each field of :class:`State` says how it is stored, which deadlines it has, and how it merges.
+The entry has everything that the rule needs to continue after a restart, including timers, and a trace of the last
+runs. Each field of :class:`State` says how it is stored, which deadlines it has, and which module changes it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -24,7 +24,6 @@ from kvagents.rules.model.stored import (
     VALUES,
     Correction,
     Form,
-    Merge,
     as_time,
     by_path,
     declarations,
@@ -35,7 +34,6 @@ from kvnode.core.path import Path, PathError
 
 STATES: Final = Path(("@", "rules"))
 MAX_RUNS: Final = 10
-MAX_FORMER_AUTHORS: Final = 20
 SUSPENSION: Final = timedelta(minutes=10)
 """How long a rule is suspended after a loop."""
 CONDITION: Final = "while"
@@ -61,28 +59,29 @@ def state_of(rule: Path) -> Path:
 
 @dataclass(frozen=True, slots=True)
 class Want:
-    """The value that a rule last wanted for a path. `held` is true while it waits for its turn."""
+    """The value that a rule last wanted for a path. ``arbitration.bids`` has its phases."""
 
     value: Any
     time: datetime
     is_waiting: bool = False
+    """True until the value's turn has come. Invariant: a waiting value is not postponed."""
     is_wish: bool = False
     after: tuple[str, ...] | None = None
-    """The choices that were known when the wish was first written. It never names a later one."""
+    """The choices that were known when the wish was first written. A later choice is never added."""
     is_hold: bool = False
-    """True for the value of an active safety rule."""
+    """True for the value of an active safety rule. Invariant: ``hands`` never postpones such a value."""
     is_scheduled: bool = False
     """True for a value of ``at`` or of a week."""
     is_restored: bool = False
     """True for the value that ``restore`` gives back."""
     is_done: bool = False
-    """True once the device's agent has carried out the command. This is noted only where it matters."""
+    """True once the device's agent has carried out the command. Only doors and rival rules need this noted."""
     is_withheld: bool = False
     """True for a door's value that was not sent, because its turn came too late."""
     postponed: datetime | None = None
-    """The time until which ``hands`` keeps it from the device."""
+    """The time until which ``hands`` keeps the value from the device."""
     replaced: datetime | None = None
-    """When a newer value of another rule took its place, although this rule stayed active."""
+    """The time at which another rule's newer value took over, although this rule stayed active."""
 
     def entry(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
@@ -99,7 +98,7 @@ class Want:
 
     @classmethod
     def from_entry(cls, entry: Any) -> Self:
-        """Read what :meth:`entry` wrote."""
+        """Read the stored form."""
         fields: dict[str, Any] = {name: bool(entry.get(key)) for key, name in _WANT_FLAGS.items()}
         fields |= {key: as_time(entry[key]) for key in _WANT_TIMES if key in entry}
         if "after" in entry:
@@ -107,7 +106,7 @@ class Want:
         return cls(entry["value"], as_time(entry["time"]), **fields)
 
     def corrected(self, rule: Rule, correction: Correction) -> Self:
-        """Return it with its times corrected."""
+        """Return a copy with corrected times."""
         postponed = self.postponed and correction.deadline(self.postponed, rule.hands_s)
         replaced = self.replaced and correction.past(self.replaced)
         return replace(self, time=correction.past(self.time), postponed=postponed, replaced=replaced)
@@ -117,12 +116,12 @@ class Stage(StrEnum):
     """The progress of a debt."""
 
     OPEN = "open"
-    """It waits for another attempt."""
+    """The debt waits for another attempt."""
     HELD = "held"
-    """It waits for a rule of a higher rank, or for ``hands``."""
+    """The debt waits for a rule of a higher rank, or for ``hands``."""
     SENT = "sent"
     SETTLED = "settled"
-    """It has been confirmed or replaced."""
+    """The value has been confirmed or replaced."""
     GIVEN_UP = "given up"
 
 
@@ -137,16 +136,16 @@ class Debt:
     stage: Stage
     sent_at: datetime | None = None
     why: str = ""
-    """The reason why it has not reached its device."""
+    """The reason why the value has not reached its device."""
 
     @property
     def until(self) -> datetime:
-        """The time at which it is given up."""
+        """The time at which the debt is given up."""
         return self.since + timedelta(seconds=self.late_s)
 
     @property
     def is_pending(self) -> bool:
-        """True while it may still reach its device."""
+        """True while the value may still reach its device."""
         return self.stage not in (Stage.SETTLED, Stage.GIVEN_UP)
 
     def entry(self) -> dict[str, Any]:
@@ -159,7 +158,7 @@ class Debt:
 
     @classmethod
     def from_entry(cls, entry: Any) -> Self:
-        """Read what :meth:`entry` wrote."""
+        """Read the stored form."""
         due = as_time(entry["due"])
         return cls(
             value=entry["value"],
@@ -172,7 +171,7 @@ class Debt:
         )
 
     def corrected(self, correction: Correction) -> Self:
-        """Return it with its times corrected."""
+        """Return a copy with corrected times."""
         sent_at = self.sent_at and correction.past(self.sent_at)
         return replace(self, due=correction.past(self.due), since=correction.past(self.since), sent_at=sent_at)
 
@@ -195,20 +194,19 @@ class PendingSteps:
 
     @classmethod
     def from_entry(cls, entry: Any) -> Self:
-        """Read what :meth:`entry` wrote."""
+        """Read the stored form."""
         numbers = tuple(map(int, entry.get("numbers", ())))
         return cls(str(entry["did"]), tuple(entry["waits"]), as_time(entry["due"]), dict(entry["given"]), numbers)
 
     def remaining(self, rule: Rule) -> Sequence[Step]:
         """Return these steps of a rule, or none if their delays have been edited."""
-        steps = rule.do if self.did == "do" else rule.otherwise
         if bool(self.numbers) != bool(rule.branches):
             return ()
-        rest = self.by_position(steps)
+        rest = self.by_position(rule.steps_of(self.did))
         return rest if tuple(step.wait_s for step in rest) == self.waits else ()
 
     def by_position(self, steps: Sequence[Step]) -> Sequence[Step]:
-        """Return those of a sequence that are at the positions of these steps."""
+        """Return the steps of a sequence that are at the positions of these steps."""
         return tuple(step for step in steps if step.number in self.numbers) or steps[-len(self.waits) :]
 
     @property
@@ -228,9 +226,9 @@ class TracedRun:
     wrote: dict[Path, Any] = field(default_factory=dict)
     sent: dict[Path, Any] = field(default_factory=dict)
     chose: list[str] = field(default_factory=list)
-    """The case that it took at each branch."""
+    """The case that the run took at each branch."""
     held: dict[Path, str] = field(default_factory=dict)
-    """Those of the values in `wrote` that had to wait, each with the rule that held it back."""
+    """The outputs whose values had to wait, each with the name of the rule that went first."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
@@ -248,7 +246,7 @@ class TracedRun:
 
     @classmethod
     def from_value(cls, value: Any) -> Self:
-        """Read what :meth:`value` wrote."""
+        """Read the stored form."""
         wrote, sent, held = (_paths(value.get(key)) for key in ("wrote", "sent", "held"))
         chose = list(value.get("chose", ()))
         return cls(value["time"], str(value["did"]), str(value["why"]), dict(value["inputs"]), wrote, sent, chose, held)
@@ -265,8 +263,8 @@ def answer_input(action: str, by: str, via: str, time: datetime) -> dict[str, An
     return {"of": via, "value": action, "time": time, "author": by, "is_answer": True}
 
 
-class Heard(NamedTuple):
-    """A value that has triggered a rule, and when it did."""
+class LastTrigger(NamedTuple):
+    """A value that has triggered a rule, and the time."""
 
     value: Any
     time: datetime
@@ -292,12 +290,8 @@ def _times_of_wants(wants: Mapping[Path, Want], rule: Rule, correction: Correcti
     return {path: want.corrected(rule, correction) for path, want in wants.items()}
 
 
-def _times_of_debts(debts: Mapping[Path, Debt], rule: Rule, correction: Correction) -> dict[Path, Debt]:
-    return {path: debt.corrected(correction) for path, debt in debts.items()}
-
-
-def _times_of_settings(settings: Mapping[Path, Setting], rule: Rule, correction: Correction) -> dict[Path, Setting]:
-    return {path: setting.corrected(correction) for path, setting in settings.items()}
+def _times_of_each(items: Mapping[Path, Debt | Setting], rule: Rule, correction: Correction) -> dict[Path, Any]:
+    return {path: item.corrected(correction) for path, item in items.items()}
 
 
 def _ends_of_for(marks: Mapping[str, Any], rule: Rule, correction: Correction) -> dict[str, Any]:
@@ -323,7 +317,7 @@ _DEBTS: Final = by_path(Form(Debt.entry, Debt.from_entry))
 _SETTINGS: Final = by_path(Form(Setting.entry, Setting.from_entry))
 _FINGERPRINT: Final = Form(Fingerprint._asdict, Fingerprint.from_entry)
 _TEXT: Final = Form(str, str)
-_HEARD: Final = by_path(Form(Heard._asdict, lambda entry: Heard(entry["value"], as_time(entry["time"]))))
+_TRIGGERS: Final = by_path(Form(LastTrigger._asdict, lambda entry: LastTrigger(entry["value"], as_time(entry["time"]))))
 _TIMES: Final = Form(dict, lambda entries: {str(key): as_time(time) for key, time in entries.items()})
 _SECONDS: Final = Form(dict, lambda entries: {str(key): float(seconds) for key, seconds in entries.items()})
 _PATHS: Final = Form(lambda paths: sorted(map(str, paths)), lambda texts: set(map(Path.parse, texts)))
@@ -331,103 +325,87 @@ _PATHS: Final = Form(lambda paths: sorted(map(str, paths)), lambda texts: set(ma
 
 @dataclass(slots=True)
 class State:
-    """The content of a rule's state entry. A field without `times` has none, or only times of day."""
+    """The content of a rule's state entry. At a merge, this instance's fields count, except as ``meetings`` says."""
 
-    active: bool = field(default=False, metadata=stored("active", FLAG, None, Merge.OWN))
-    since: datetime | None = field(default=None, metadata=stored("since", TIME, None, Merge.OWN))
-    """When `active` last changed."""
-    delay_began_at: datetime | None = field(
-        default=None, metadata=stored("waits", TIME, _start_of_delay, Merge.EARLIER_DELAY)
-    )
-    """When the condition began to differ from `active`. ``for`` and ``linger`` count from here."""
-    handled_until: datetime | None = field(default=None, metadata=stored("done", TIME, None, Merge.OWN))
+    # Changed by ``activation``.
+    active: bool = field(default=False, metadata=stored("active", FLAG, None))
+    """Invariant: only a state rule is active, and its `since` is set."""
+    since: datetime | None = field(default=None, metadata=stored("since", TIME, None))
+    """The time at which `active` last changed."""
+    delay_began_at: datetime | None = field(default=None, metadata=stored("waits", TIME, _start_of_delay))
+    """The start of ``for`` or ``linger``. Invariant: a timer is set for its end, unless the rule is in doubt."""
+    unknown_since: datetime | None = field(default=None, metadata=stored("lost", TIME, _start_of_delay))
+    """The time since which the condition has had no result."""
+    lapsed: bool = field(default=False, metadata=stored("lapsed", FLAG, None))
+    """True if the rule has ended only because its inputs were lost. Invariant: a lapsed rule is not active."""
+    interrupted: PendingSteps | None = field(default=None, metadata=stored("interrupted", _STEPS, _next_step))
+    """The steps that were left at the lapse. Invariant: set only while the rule is lapsed."""
+    holder: str = field(default="", metadata=stored("holder", _TEXT, None))
+    """The name that the safety holds keep, if the rule was renamed while active."""
+
+    # Changed by ``trigger_marks``.
+    handled_until: datetime | None = field(default=None, metadata=stored("done", TIME, None))
     """The times of ``at`` up to here have been handled."""
-    schedule: list[str] = field(default_factory=list, metadata=stored("schedule", LIST, None, Merge.OWN))
+    schedule: list[str] = field(default_factory=list, metadata=stored("schedule", LIST, None))
     """The times of ``at``, with their zone, that `handled_until` refers to."""
-    suspended_until: datetime | None = field(
-        default=None, metadata=stored("stopped", TIME, _end_of_suspension, Merge.OWN)
-    )
-    """The end of a suspension after a loop."""
-    wants: dict[Path, Want] = field(default_factory=dict, metadata=stored("wants", _WANTS, _times_of_wants, Merge.OWN))
-    undo_values: dict[Path, Any] = field(
-        default_factory=dict, metadata=stored("finish", VALUES, None, Merge.UNFINISHED_RUN)
-    )
-    """The values that undo what the run in progress has begun, by command path."""
-    runs: list[TracedRun] = field(default_factory=list, metadata=stored("runs", _RUNS, None, Merge.OWN))
-    """The newest first."""
-    progress: PendingSteps | None = field(default=None, metadata=stored("progress", _STEPS, _next_step, Merge.OWN))
-    lapsed: bool = field(default=False, metadata=stored("lapsed", FLAG, None, Merge.OWN))
-    """True if the rule has ended only because its inputs were lost."""
-    interrupted: PendingSteps | None = field(
-        default=None, metadata=stored("interrupted", _STEPS, _next_step, Merge.OWN)
-    )
-    """The steps that were left when it did."""
-    unknown_since: datetime | None = field(default=None, metadata=stored("lost", TIME, _start_of_delay, Merge.OWN))
-    """Since when the condition has had no result."""
-    repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition, Merge.OWN))
-    """The next repetition of ``do``."""
-    restore_values: dict[Path, Any] = field(
-        default_factory=dict, metadata=stored("earlier", VALUES, None, Merge.BELOW_LOANS)
-    )
-    """The values that ``restore`` puts back."""
-    last_triggers: dict[Path, Heard] = field(default_factory=dict, metadata=stored("heard", _HEARD, None, Merge.OWN))
+    last_triggers: dict[Path, LastTrigger] = field(default_factory=dict, metadata=stored("heard", _TRIGGERS, None))
     """The paths of ``when`` whose first value has triggered the rule, and the last slot of each week."""
-    past: dict[str, Mapping[str, Any]] = field(default_factory=dict, metadata=stored("past", MAP, None, Merge.OWN))
-    """The stored records of the values whose recent past the rule reads."""
-    edges: dict[str, bool | datetime] = field(
-        default_factory=dict, metadata=stored("edges", MAP, _ends_of_for, Merge.OWN)
-    )
-    """The mark of each condition in ``when``."""
-    debts: dict[Path, Debt] = field(default_factory=dict, metadata=stored("owed", _DEBTS, _times_of_debts, Merge.OWN))
-    """The last timed value of each output, or the last value of a door."""
-    shut_doors: set[Path] = field(default_factory=set, metadata=stored("shut", _PATHS, None, Merge.OWN))
-    """The doors that it may close late, and that it has last seen shut."""
-    undecided_since: dict[str, datetime] = field(
-        default_factory=dict, metadata=stored("undecided", _TIMES, _past_times, Merge.OWN)
-    )
-    """Since when each condition has been without a result, if that matters to a door."""
-    unseen_s: dict[str, float] = field(default_factory=dict, metadata=stored("unseen", _SECONDS, None, Merge.OWN))
-    """For each ``for`` or ``linger`` that is running, the seconds by which its cause may be older than its start."""
-    footprint: dict[Path, Setting] = field(
-        default_factory=dict, metadata=stored("footprint", _SETTINGS, _times_of_settings, Merge.OWN)
-    )
-    """The outputs that it has set and still answers for."""
-    taken_steps: list[int] = field(default_factory=list, metadata=stored("taken", LIST, None, Merge.OWN))
-    """If the rule has branches, the positions of the steps that its last ``do`` has taken."""
-    fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None, Merge.OWN))
-    """That of the text which this state belongs to."""
-    is_edited: bool = field(default=False, metadata=stored("edited", FLAG, None, Merge.OWN))
-    """True until the values that an edit has changed are set."""
-    former_authors: list[str] = field(default_factory=list, metadata=stored("was", LIST, None, Merge.OWN))
-    """The authors of its writes under its earlier names, since ``do`` last began."""
-    holder: str = field(default="", metadata=stored("holder", _TEXT, None, Merge.OWN))
-    """If it was renamed while active, the name that its holds keep. Another holder would move a door again."""
 
-    def note_rename(self, former_author: str) -> None:
-        """Keep the rule's wishes and holds its own under another name."""
-        self.former_authors = [*self.former_authors, former_author][-MAX_FORMER_AUTHORS:]
-        if self.active:
-            self.holder = self.holder or former_author
+    # Changed by ``current_run``.
+    runs: list[TracedRun] = field(default_factory=list, metadata=stored("runs", _RUNS, None))
+    """The trace, the newest run first. Invariant: the trace has the run in progress, and at most `MAX_RUNS`."""
+    progress: PendingSteps | None = field(default=None, metadata=stored("progress", _STEPS, _next_step))
+    """Invariant: these are the remaining steps of the run in progress, unless that is a partial run."""
+    undo_values: dict[Path, Any] = field(default_factory=dict, metadata=stored("finish", VALUES, None))
+    """The values that undo the run so far, by command path. Invariant: empty unless a run is in progress."""
+    taken_steps: list[int] = field(default_factory=list, metadata=stored("taken", LIST, None))
+    """If the rule has branches, the positions of the steps that the last ``do`` has taken."""
+    is_edited: bool = field(default=False, metadata=stored("edited", FLAG, None))
+    """True until the values that an edit has changed are set."""
+
+    # Changed by ``bids``.
+    wants: dict[Path, Want] = field(default_factory=dict, metadata=stored("wants", _WANTS, _times_of_wants))
+    """Invariant: the rule's text sets each of these outputs."""
+    former_authors: list[str] = field(default_factory=list, metadata=stored("was", LIST, None))
+    """The authors of the rule's writes under its earlier names, since ``do`` last began."""
+
+    # Changed by the module that each docstring names.
+    restore_values: dict[Path, Any] = field(default_factory=dict, metadata=stored("earlier", VALUES, None))
+    """``overrides``: the values that ``restore`` puts back."""
+    debts: dict[Path, Debt] = field(default_factory=dict, metadata=stored("owed", _DEBTS, _times_of_each))
+    """``debts``: the last timed value or door's value of each output. Invariant: the rule's text sets each output."""
+    shut_doors: set[Path] = field(default_factory=set, metadata=stored("shut", _PATHS, None))
+    """``debts``: the doors that the rule may close late, and has last seen shut."""
+    footprint: dict[Path, Setting] = field(
+        default_factory=dict, metadata=stored("footprint", _SETTINGS, _times_of_each)
+    )
+    """``footprints``: the outputs that the rule answers for. Invariant: empty unless the rule is in force."""
+    fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None))
+    """``carrying``: the fingerprint of the text that this state belongs to."""
+    repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition))
+    """``repeats``: the next repetition of ``do``. Invariant: a state rule repeats only while active."""
+    suspended_until: datetime | None = field(default=None, metadata=stored("stopped", TIME, _end_of_suspension))
+    """``loop_guard``: the end of a suspension after a loop. Invariant: a paused or suspended rule has no run."""
+    edges: dict[str, bool | datetime] = field(default_factory=dict, metadata=stored("edges", MAP, _ends_of_for))
+    """``edges``: the mark of each condition in ``when``."""
+    undecided_since: dict[str, datetime] = field(
+        default_factory=dict, metadata=stored("undecided", _TIMES, _past_times)
+    )
+    """``gaps``: the time since which each condition has had no result, if that matters to a door."""
+    unseen_s: dict[str, float] = field(default_factory=dict, metadata=stored("unseen", _SECONDS, None))
+    """``delays``: for each running delay, the seconds by which its cause may be older than its start."""
+    past: dict[str, Mapping[str, Any]] = field(default_factory=dict, metadata=stored("past", MAP, None))
+    """``evaluation``: the stored records of the values whose recent past the rule reads."""
 
     def has_withheld(self, output: Path) -> bool:
         """Return True if the rule's last value for a door has never reached it."""
         want = self.wants.get(output)
         return want is not None and want.is_withheld and not want.is_done
 
-    def forget_undone(self) -> None:
-        """Leave the outputs as an interruption has left them, even if the run goes on."""
-        for setting in self.footprint.values():
-            setting.undone = None
-
-    def forget_slots(self, weeks: Iterable[Path]) -> None:
-        """Make the rule set the present values of its weeks when it next runs."""
-        for week in weeks:
-            self.last_triggers.pop(week, None)
-
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
         entry: dict[str, Any] = {"active": False}
-        for name, key, form, _, _ in FIELDS:
+        for name, key, form, _ in FIELDS:
             if content := getattr(self, name):
                 entry[key] = form.save(content)
         return entry
@@ -438,7 +416,7 @@ class State:
         if not isinstance(value, dict) or "active" not in value:
             return None
         try:
-            return cls(**{name: form.load(value[key]) for name, key, form, _, _ in FIELDS if key in value})
+            return cls(**{name: form.load(value[key]) for name, key, form, _ in FIELDS if key in value})
         except (KeyError, TypeError, ValueError, AttributeError, PathError):
             return None
 
@@ -448,6 +426,3 @@ FIELDS: Final = declarations(State)
 
 def _paths(value: Mapping[str, Any] | None) -> dict[Path, Any]:
     return {Path.parse(path): item for path, item in (value or {}).items()}
-
-
-Run = TracedRun  # its former name

@@ -1,7 +1,7 @@
-"""The means to declare a remembered field of a rule: its key, its stored form, its deadlines and its merge. Pure.
+"""Declares the stored fields of a rule: each field's key, its stored form and its deadlines. Pure.
 
-``state.State`` declares each field once, with :func:`stored`. Saving and loading, the corrections in ``deadlines`` and
-the merge in ``meetings`` all go by these declarations, and none of their parts can be left out.
+``state.State`` declares each field once, with :func:`stored`. Saving, loading and the corrections in ``deadlines`` all
+go by these declarations.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import fields
 from datetime import datetime
-from enum import Enum, auto
 from typing import Any, Final, NamedTuple, Protocol
 
 from kvagents.rules.parsing.rule import Rule
@@ -27,7 +26,7 @@ class Correction(Protocol):
     """Moves times after a restart, or after a step of the clock."""
 
     def deadline(self, time: datetime, longest_s: float) -> datetime:
-        """Move the beginning or the end of a delay. It cannot be more than `longest_s` ahead."""
+        """Move the beginning or the end of a delay. The time cannot be more than `longest_s` ahead."""
 
     def past(self, time: datetime) -> datetime:
         """Move the time of something that has happened."""
@@ -37,32 +36,18 @@ Times = Callable[[Any, Rule, Correction], Any]
 """Returns a field's value with all its times corrected."""
 
 
-class Merge(Enum):
-    """The way in which a field is merged with that of a deposed instance."""
-
-    OWN = auto()
-    """It is a decision, and this instance's counts."""
-    EARLIER_DELAY = auto()
-    """If this instance has started alone, the same delay may have begun earlier on the other host."""
-    BELOW_LOANS = auto()
-    """The other host knows what was below an override, where this one has noted the borrowed value."""
-    UNFINISHED_RUN = auto()
-    """It undoes a run that only the other host has begun."""
-
-
 class Declaration(NamedTuple):
-    """One remembered field. `times` is None if no step of the clock concerns it."""
+    """One stored field. `times` is None if no step of the clock concerns the field."""
 
     name: str
     key: str
     form: Form
     times: Times | None
-    merge: Merge
 
 
-def stored(key: str, form: Form, times: Times | None, merge: Merge) -> dict[str, Any]:
+def stored(key: str, form: Form, times: Times | None) -> dict[str, Any]:
     """Return the metadata that declares a field of a dataclass. An empty value is not stored."""
-    return {"stored": (key, form, times, merge)}
+    return {"stored": (key, form, times)}
 
 
 def declarations(state: type) -> tuple[Declaration, ...]:

@@ -348,6 +348,10 @@ class Rule:
         """Orders the rules that set one value."""
         return self.is_safety, self.rank
 
+    def steps_of(self, clause: str) -> tuple[Step, ...]:
+        """Return the steps of ``do`` or of ``else``."""
+        return self.do if clause == "do" else self.otherwise
+
     def standing(self, path: Path) -> tuple[bool, int, bool, bool]:
         """Orders the state rules that set `path`. At equal ranks, ``restore`` comes first, and then a sensor."""
         is_ordinary = not self.is_safety

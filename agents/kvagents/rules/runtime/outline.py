@@ -110,8 +110,7 @@ def timers_of(rule: Rule, state: Mapping[str, Any]) -> list[dict[str, Any]]:
     if not state.get("progress"):
         return []
     progress = PendingSteps.from_entry(state["progress"])
-    steps = rule.do if progress.did == "do" else rule.otherwise
-    pending = progress.by_position(steps)
+    pending = progress.by_position(rule.steps_of(progress.did))
     if not pending or pending[0].until is not None or pending[0].wait_s < SHORTEST_TIMER_S:
         return []
     together = [pending[0], *takewhile(lambda step: not step.wait_s, pending[1:])]

@@ -10,7 +10,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.running import RuleError
+from kvagents.rules.model.status import RuleError
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.member import Member
 from kvnode.client import ABSENT

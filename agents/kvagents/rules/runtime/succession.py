@@ -20,8 +20,10 @@ from anyio.abc import TaskGroup
 from kvagents.framework import AWAY, Config, Link, Plan, Problem, values_below
 from kvagents.framework.running.edits import is_still, stays_text
 from kvagents.framework.tree.reads import reading_at
+from kvagents.rules.arbitration import bids
 from kvagents.rules.engine.left_on import StoredStates, by_rule, left_on, next_paths
 from kvagents.rules.engine.meetings import question_of
+from kvagents.rules.model import activation
 from kvagents.rules.model.renames import Renamed, notes_in, notes_of
 from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.rule import Rule, author_of
@@ -172,7 +174,8 @@ class Succession:
             return
         new_path = self._moves.get(path, path)
         if new_path != path:
-            state.note_rename(author_of(path))
+            bids.on_rename(state, author_of(path))
+            activation.on_rename(state, author_of(path))
             if path not in self._moves.values():
                 self._store(path, None)
         self._store(new_path, {**entry, **state.value(), "by": self.session})

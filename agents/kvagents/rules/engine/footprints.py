@@ -1,0 +1,146 @@
+"""Keeps the footprint of a rule up to date; ``model.footprint`` describes the record. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping
+from datetime import datetime
+from typing import Any
+
+from kvagents.rules.arbitration.outputs import Outputs
+from kvagents.rules.engine.branches import certain_steps
+from kvagents.rules.model.current_run import last_writes
+from kvagents.rules.model.facts import Facts
+from kvagents.rules.model.footprint import Setting, Undone, is_level
+from kvagents.rules.model.running import Running
+from kvagents.rules.parsing.rule import Earlier, Write
+from kvnode.core.path import Path
+
+
+def on_start(running: Running, clause: str) -> None:
+    """Begin a whole run. ``do`` starts a new footprint, and neither clause sets undone values again."""
+    forget_undone(running)
+    if clause == "do":
+        running.state.footprint = {}
+
+
+def on_write(running: Running, write: Write, value: Any, now: datetime) -> None:
+    """Record the value of a step, if the rule will answer for the output afterwards."""
+    if running.is_in_force and not write.is_action:
+        running.state.footprint[write.path] = Setting.of(running.rule, write, value, now)
+
+
+def on_undo(running: Running, path: Path, value: Any) -> None:
+    """Record that an output has been set back. The time and the source stay those of the step."""
+    if path in running.state.footprint:
+        running.state.footprint[path].value = value
+
+
+def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], now: datetime) -> None:
+    """Record the value with which a later step or ``else`` would end each setting."""
+    rule = running.rule
+    state = running.state
+    if not running.is_in_force:
+        state.footprint = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
+    if not state.footprint:
+        return
+    later = last_writes(running.run.steps)
+    if state.active:
+        later = last_writes(certain_steps(rule, rule.otherwise, {}, facts, now)) | later
+    for path, setting in state.footprint.items():
+        if setting.is_dropped:
+            continue
+        write = later.get(path)
+        setting.is_temporary = write is not None
+        setting.is_override = write is not None and isinstance(write.value, Earlier)
+        setting.end = None if write is None else end_of(write)
+
+
+def note_undoing(running: Running, outputs: Outputs, now: datetime) -> None:
+    """Note the values that an interruption is about to undo, unless a person or a rule has replaced them."""
+    state = running.state
+    for write in running.rule.writes:
+        setting = state.footprint.get(write.path)
+        if setting is None or state.undo_values.get(write.command, setting.value) == setting.value:
+            continue
+        if write.needs_cause(setting.value) or outputs.is_changed_by_rule(running, write.path, setting):
+            continue
+        if not outputs.is_changed_by_hand(running, write.path, setting):
+            setting.undone = Undone(setting.value, now)
+
+
+def undone(running: Running) -> dict[Path, Undone]:
+    """Return the values that an interruption has taken back."""
+    return {path: setting.undone for path, setting in running.state.footprint.items() if setting.undone is not None}
+
+
+def forget_undone(running: Running) -> None:
+    """Leave the outputs as an interruption has left them, even if the run goes on."""
+    for setting in running.state.footprint.values():
+        setting.undone = None
+
+
+def keep_sources(running: Running, sources: Mapping[Path, str]) -> None:
+    """Give the values that were set again the `sources` of their original steps."""
+    for path, source in sources.items():
+        running.state.footprint[path].source = source
+
+
+def on_resume(running: Running) -> None:
+    """Give up the outputs of a lapsed rule that have an end, since the delayed steps of its ``else`` are not stored."""
+    if running.state.lapsed:
+        for setting in running.state.footprint.values():
+            setting.is_dropped |= setting.end is not None
+
+
+def on_edit(running: Running, kept: Container[Path], facts: Facts) -> None:
+    """Give up all outputs but the `kept` ones."""
+    for path, setting in running.state.footprint.items():
+        if path not in kept:
+            setting.is_dropped = True
+            if running.state.has_withheld(path) and facts[path].value != setting.value:
+                setting.is_temporary = False  # the door has not moved, so nobody has to move it back
+
+
+def take_dropped(running: Running) -> dict[Path, Setting]:
+    """Remove and return the settings that the rule has given up. An override ends with its present base value."""
+    state = running.state
+    dropped = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
+    for path, setting in dropped.items():
+        del state.footprint[path]
+        if setting.is_override and setting.end is not None:
+            setting.end = state.restore_values.get(path, setting.end)
+    return dropped
+
+
+def follow_declarations(running: Running) -> None:
+    """Use the present command path of each output, which its agent may have declared since the run began."""
+    for write in running.rule.writes:
+        if (setting := running.state.footprint.get(write.path)) is not None:
+            setting.command = write.command
+            setting.device = write.device
+
+
+def derive(running: Running) -> None:
+    """Work out the footprint of a state of release 0.7 or earlier from the state's trace."""
+    rule = running.rule
+    state = running.state
+    run = next((run for run in state.runs if run.did == "do" and run.wrote), None)
+    pending = state.progress or state.interrupted
+    if run is None or not (pending or running.is_in_force):
+        return
+    rest = pending.remaining(rule) if pending and pending.did == "do" else ()
+    running.run.derive_taken_steps(run.wrote, rest)
+    for path, write in running.run.writes_in_force(rest).items():
+        if path not in run.wrote:
+            continue
+        setting = Setting.of(rule, write, run.wrote[path], run.time)
+        state.footprint[path] = setting
+        want = state.wants.get(path)
+        was_stopped = rest and not state.undo_values and is_level(rule, write)
+        if was_stopped and want is not None and want.value != setting.value:
+            setting.undone = Undone(setting.value, want.time)
+            setting.value = want.value
+    for path in run.wrote.keys() - {write.path for write in rule.writes}:
+        if state.active and path in state.wants:  # edited since; its else is unknown, so it can only be reported
+            value = state.wants[path].value
+            state.footprint[path] = Setting(path, path, value, run.time, "", is_temporary=bool(value), is_dropped=True)
