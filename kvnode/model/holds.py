@@ -205,6 +205,8 @@ class Decision:
     """The command paths of the parts that a program's command has set since the choice. It still bars older wishes."""
     afterwards: Any = None
     """During a safety hold, the value that the part would have if the hold ended now."""
+    cause: dict[str, Any] | None = None
+    """Why the output has its value. See :mod:`.causes`."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -241,6 +243,7 @@ _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(_FLAGS, bool),
     **dict.fromkeys(("hold", "command_age"), (int, float)),
     "via": Path,
+    "cause": dict,
     **dict.fromkeys(("origins", "replaced"), list),
 }
 

@@ -17,6 +17,7 @@ from kvagents.framework.driving.part.reports import ExpectedChange, Travel
 from kvagents.framework.driving.parts import SETTLE_S, PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S, USUAL_TRAVEL_S
+from kvnode.model.causes import Attribution
 
 GROUP_S: Final = 15.0
 """The time in which the members of a group report a value that the group was given. They take turns on a slow bus."""
@@ -127,7 +128,7 @@ def _is_closer(value: float, before: float, end: float) -> bool:
 # -- expectations --------------------------------------------------------------------------------------------------
 
 
-def expect(part: PartState, value: Any, now: float) -> None:
+def expect(part: PartState, value: Any, cause: Attribution, now: float) -> None:
     """Note the reports that a write will cause, at its own part and at the others."""
     reports = part.reports
     habits = part.traits.habits
@@ -136,7 +137,8 @@ def expect(part: PartState, value: Any, now: float) -> None:
     reports.expect(value, now)
     for other in part.others:
         implied = habits.power(value) if other is part.main else None
-        other.reports.expect_from_part(ExpectedChange(now + habits.duration_s(value) + SETTLE_S, implied))
+        until = now + habits.duration_s(value) + SETTLE_S
+        other.reports.expect_from_part(ExpectedChange(until, implied, cause._replace(via=part.traits.src)))
         other.reports.end_travel()  # a motor does one thing at a time
 
 
@@ -226,4 +228,5 @@ def implied_by(write: SharedWrite, part: PartState) -> Any:
 def effect_of(write: SharedWrite, implied: Any, now: float) -> ExpectedChange:
     """Return the effect that a write to a group has on a member's part, or the other way round."""
     duration_s = write.traits.habits.duration_s(write.delivery.value)
-    return ExpectedChange(now + duration_s + (SETTLE_S if implied is None else GROUP_S), implied)
+    cause = None if write.cause is None else write.cause._replace(via=write.traits.src)
+    return ExpectedChange(now + duration_s + (SETTLE_S if implied is None else GROUP_S), implied, cause)

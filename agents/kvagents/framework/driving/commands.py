@@ -25,6 +25,7 @@ class Command:
     is_automatic: bool
     lease_s: float | None = None
     is_over: bool = False
+    user: str | None = None
 
     @property
     def holder(self) -> str | None:

@@ -23,9 +23,10 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.driving import ordering, verdicts
+from kvagents.framework.driving import attribution, ordering, verdicts
 from kvagents.framework.driving.classification import expect
 from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.commands import Command
@@ -50,6 +51,7 @@ class Sender:
         self._random: Final = random
         self._policy: Final = policy
         self.now = 0.0
+        self.wall: datetime
 
     # -- beginning and ending --------------------------------------------------------------------------------------
 
@@ -162,7 +164,9 @@ class Sender:
             pending.begin_attempt(self.now, written.reports.value)
             written.writing = pending
             written.outages.note_write()
-            expect(written, pending.value, self.now)
+            cause = attribution.of_write(written, pending, self.wall)
+            written.causes.note_write(cause)
+            expect(written, pending.value, cause, self.now)
             values[written] = pending.value
         for other, again in ordering.undone_by_write(part, self.now):
             self.resume(other, again)
@@ -186,6 +190,7 @@ class Sender:
         """Note that a write has gone out. `answer` is the read-back, or None."""
         part.applied = delivery
         part.tried_at = self.now
+        attribution.note_accepted(part, delivery, answer, self.wall)
         part.reports.note_accepted(delivery.value, answer, is_read=part.traits.is_read)
 
     def accepted(self, part: PartState, delivery: Delivery, answer: Any) -> None:

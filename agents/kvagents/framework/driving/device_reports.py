@@ -15,6 +15,7 @@ from typing import Any
 
 from kvagents.framework.driving import (
     agreement,
+    attribution,
     classification,
     group_events,
     manual,
@@ -34,6 +35,7 @@ from kvagents.framework.driving.target import Cause
 from kvagents.framework.driving.verdicts import DONE, UNANSWERED
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TILT
+from kvnode.model.causes import UNKNOWN
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome
 
 
@@ -59,10 +61,14 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
                 device, written, written.writing
             )  # a rule that reacts to the reading has to know of it
     if is_expected:
+        attribution.note_expected(device, part, value, has_changed=not is_same)
         classification.note_arrival(part, device.now)
     elif not is_same and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
+        attribution.note_origin(device, part, origin, is_first=is_first)
         _react(device, part, origin)
+    elif before is None:
+        attribution.note_unexplained(device, part, value)
     if not is_cached:
         reports.end_blackout()
     if habits.kind == "cover":
@@ -83,6 +89,7 @@ def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> boo
     if other is None or value == part.reports.value or not part.traits.habits.is_close(other.found, value):
         return False
     reported_elsewhere(device, part, value)
+    attribution.merge(part, other)
     if other.safety is not None:
         other_hosts.adopt_last_value(device, part, other)
     return True
@@ -93,6 +100,7 @@ def reported_elsewhere(device: DeviceState, part: PartState, value: Any) -> None
     if value != part.reports.value and not part.traits.rules.is_action:
         part.reports.begin_return(device.now + SETTLE_S)
         reported(device, part, value, 0.0)
+        part.causes.note_change(UNKNOWN)
 
 
 def _react(device: DeviceState, part: PartState, origin: Origin) -> None:

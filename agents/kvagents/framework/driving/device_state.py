@@ -36,3 +36,4 @@ class DeviceState:
         self.now = now
         self.wall = wall
         self.sender.now = now
+        self.sender.wall = wall

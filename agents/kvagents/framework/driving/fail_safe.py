@@ -13,6 +13,7 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import PartState
 from kvagents.framework.driving.safety import restore_after_hold
 from kvagents.framework.planning.output_rules import NOTHING
+from kvnode.model.causes import Reason
 
 
 def connect(device: DeviceState, part: PartState, is_up: bool) -> None:
@@ -44,7 +45,7 @@ def abandon(part: PartState) -> None:
     """Drop the request, because its writer is gone."""
     part.slots.withdraw()
     part.losses.forget_command()
-    fall_back(part)
+    fall_back(part, Reason.WRITER_LOST)
 
 
 def note_lost_command(device: DeviceState, part: PartState) -> None:
@@ -58,7 +59,7 @@ def note_lost_command(device: DeviceState, part: PartState) -> None:
         part.losses.lose_command(command.dot, is_explained=True)
 
 
-def fall_back(part: PartState) -> None:
+def fall_back(part: PartState, reason: Reason) -> None:
     """Fill the fail-safe slot. A wish, a hand hold or a value to restore applies again afterwards."""
     rules = part.traits.rules
     slots = part.slots
@@ -66,7 +67,7 @@ def fall_back(part: PartState) -> None:
         return
     if not (slots.has_standing_request or rules.restore):
         slots.withdraw()
-    slots.fall_back(rules.fail_safe)
+    slots.fall_back(rules.fail_safe, reason)
     part.backing.abandon()
     if slots.is_locked:
         restore_after_hold(part)

@@ -97,5 +97,13 @@ def _command(item: Change) -> Command:
     lease_s = None if item.lease is None else item.lease.ttl_ms / 1000
     mark = Mark.of(item.author) if lease_s is None else Mark()
     return Command(
-        item.value, item.time, str(item.dot), item.author, mark, is_automatic(item.author), lease_s, item.expired
+        value=item.value,
+        written=item.time,
+        dot=str(item.dot),
+        author=item.author,
+        mark=mark,
+        is_automatic=is_automatic(item.author),
+        lease_s=lease_s,
+        is_over=item.expired,
+        user=item.principal,
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from kvagents.framework.driving import groups
+from kvagents.framework.driving import attribution, groups
 from kvagents.framework.driving.driver_interface import DriverInterface
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import SharedWrite
@@ -30,7 +30,7 @@ def announce(driver: Driver) -> list[tuple[Driver, SharedWrite]]:
     delivery = driver.part.writing
     if relatives is None or delivery is None:
         return []
-    write = SharedWrite(driver.part.traits, delivery)
+    write = SharedWrite(driver.part.traits, delivery, attribution.of_write(driver.part, delivery, driver.link.wall()))
     for group in _one_for_each_device(driver, relatives.groups):
         group.dispatch(DeviceMachine.member_writes, write)
     return [(member, write) for member in _one_for_each_device(driver, relatives.members)]

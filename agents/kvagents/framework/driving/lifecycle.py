@@ -24,6 +24,7 @@ from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.habits import MAIN
 from kvnode.core.path import Path
+from kvnode.model.causes import Reason
 from kvnode.model.holds import DEVICE, Decision
 from kvnode.model.outcomes import Outcome
 
@@ -86,7 +87,8 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
     is_held = decision.hold or decision.safety or decision.safety_due
     goal = decision.goal if is_held or traits.is_set_at_start else None
     lost = None if traits.has_run_out(record.time, device.wall) else record.dot or None
-    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=lost, origins=None))
+    decision = replace(decision, goal=goal, sent=None, found=None, lost=lost, origins=None, cause=None)
+    return replace(record, decision=decision)
 
 
 def _link_parts(device: DeviceState) -> None:
@@ -166,10 +168,10 @@ def stop(device: DeviceState, part: PartState) -> None:
     device.sender.interrupt(part)
 
 
-def leave(device: DeviceState, part: PartState) -> Write | None:
+def leave(device: DeviceState, part: PartState, reason: Reason = Reason.AGENT_STOPPED) -> Write | None:
     """Return the last write before the agent shuts down, unless a safety hold says what is safe."""
     manual.count_hold(device)
-    fail_safe.fall_back(part)
+    fail_safe.fall_back(part, reason)
     reconcile.pursue_targets(device)
     delivery = part.delivery
     if delivery is None or delivery.cause is not Cause.FAIL_SAFE:

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from kvagents.framework.driving import (
     admission,
+    attribution,
     device_reports,
     fail_safe,
     group_events,
@@ -77,6 +78,7 @@ class DeviceMachine(DeviceState):
     group_writes = group_events.group_writes
     group_has_written = group_events.group_has_written
     member_writes = group_events.member_writes
+    derived = attribution.note_derived
 
     # The node comes and goes
     connect = fail_safe.connect

@@ -9,7 +9,7 @@ choice is later. docs/internals/election.md has the other cases.
 
 from __future__ import annotations
 
-from kvagents.framework.driving import request_slot, wishes
+from kvagents.framework.driving import attribution, request_slot, wishes
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
@@ -29,6 +29,8 @@ def merge(device: DeviceState, part: PartState, record: Record) -> None:
     if is_newer and _may_have_been_received(part, record):
         part.ledger.adopt(record)
     other = record.decision
+    if other is not None:
+        attribution.merge(part, other)
     if other is None or (other.via is not None and other.safety is None):
         return
     is_moved_by_safety = other.safety is not None and not part.has(other.found)

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework.driving.commands import Command, Record
 from kvagents.framework.driving.part.backing import Backing
 from kvagents.framework.driving.part.binding import Binding
+from kvagents.framework.driving.part.causes import Causes
 from kvagents.framework.driving.part.ledger import Ledger
 from kvagents.framework.driving.part.losses import Loss, Losses
 from kvagents.framework.driving.part.outages import Outages
@@ -25,6 +26,7 @@ from kvagents.framework.planning.habits import Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
+from kvnode.model.causes import Attribution
 from kvnode.model.holds import MID_RUN, Decision
 from kvnode.model.outcomes import Last, Outcome, Result
 
@@ -181,6 +183,7 @@ class PartState:
     backing: Backing
     reports: Reports
     losses: Losses
+    causes: Causes = field(default_factory=Causes)
     slots: Slots = field(default_factory=Slots)
     binding: Binding = field(default_factory=Binding)
     outages: Outages = field(default_factory=Outages)
@@ -328,6 +331,7 @@ class SharedWrite(NamedTuple):
 
     traits: Traits
     delivery: Delivery
+    cause: Attribution | None = None
 
 
 class Write(NamedTuple):

@@ -18,6 +18,7 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import TILT
+from kvnode.model.causes import Reason
 
 
 def pursue_targets(device: DeviceState) -> None:
@@ -29,7 +30,7 @@ def pursue_targets(device: DeviceState) -> None:
         if slots.request is None and device.choices.current.hold is not None:
             manual.reinstate_hold(device, part)
         if part.backing.is_abandoned and slots.request is None and slots.fail_safe is None:
-            fail_safe.fall_back(part)
+            fail_safe.fall_back(part, Reason.WRITER_LOST)
         target = slots.desired()
         if target is not None and target.is_due:
             target.is_due = False

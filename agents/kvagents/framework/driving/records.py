@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.part.backing import Backing
+from kvagents.framework.driving.part.causes import Causes
 from kvagents.framework.driving.part.ledger import Ledger
 from kvagents.framework.driving.part.losses import Loss, Losses
 from kvagents.framework.driving.part.received import Received
@@ -12,6 +13,7 @@ from kvagents.framework.driving.parts import PartState, Phase, Traits
 from kvagents.framework.driving.safety import value_after_hold
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
+from kvnode.model.causes import Attribution
 from kvnode.model.holds import Decision, SafetyHold
 
 
@@ -26,6 +28,7 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
         backing=Backing(may_hold_lease=record.time is not None),
         reports=Reports(value=saved.found, sent=saved.sent, expected=saved.sent),
         losses=Losses(command=saved.lost, is_unexplained=saved.unexplained),
+        causes=Causes(Attribution.recorded_in(saved)),
         origins=saved.origins,
     )
     part.slots.remember(saved.goal)
@@ -57,7 +60,9 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
     lost = part.losses.command if part.losses.command == part.ledger.record.dot else None
     outdated = part.received.outdated
     afterwards = None if ruling is None or part.is_leased or traits.turn else value_after_hold(part, ruling, choice)
-    facts = choice, safety, is_safety_due, is_busy, outdated, last_value, sent, reported, lost, part.origins, afterwards
+    cause = part.causes.current
+    values = last_value, sent, reported, afterwards
+    facts = choice, safety, is_safety_due, is_busy, outdated, values, lost, part.origins, cause
     if facts == part.ledger.noted:
         return
     via = choice.via if safety is None else safety.src
@@ -82,6 +87,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         origins=part.origins,
         replaced=choice.replaced,
         afterwards=afterwards,
+        cause=None if cause is None else cause.entry(),
     )
     part.ledger.note_decision(decision, facts)
 

@@ -13,6 +13,7 @@ from enum import Enum, auto
 from typing import Any, Final
 
 from kvagents.framework.driving.commands import Command
+from kvnode.model.causes import Reason
 from kvnode.model.holds import SafetyHold
 
 
@@ -45,6 +46,8 @@ class Target:
     """The last moment at which it may be written."""
     lease_ends: float = math.inf
     hold: SafetyHold | None = None
+    reason: Reason | None = None
+    """What has put a fail-safe value or a waiting wish in force."""
 
 
 @dataclass(eq=False, slots=True)
@@ -92,9 +95,9 @@ class Slots:
         """Set the value to go back to."""
         self.last_value.value = value
 
-    def fall_back(self, value: Any) -> None:
+    def fall_back(self, value: Any, reason: Reason) -> None:
         """Put the fail-safe value in force."""
-        self.fail_safe = Target(value, Cause.FAIL_SAFE)
+        self.fail_safe = Target(value, Cause.FAIL_SAFE, reason=reason)
 
     def end_fail_safe(self) -> None:
         """Let the request apply again."""

@@ -12,6 +12,7 @@ from kvagents.framework.driving import fail_safe, manual, reconcile, repetition
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Ask, PartState, Write
+from kvnode.model.causes import Reason
 
 
 def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
@@ -30,7 +31,7 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     if part.binding.disconnected_since is not None and now >= fail_safe.disconnect_deadline(part):
         if part.received.taken is not None and part.received.taken.value == part.slots.last_value.value:
             fail_safe.note_lost_command(device, part)
-        fail_safe.fall_back(part)
+        fail_safe.fall_back(part, Reason.NODE_LOST)
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         part.slots.end_fail_safe()
         part.losses.lose_value(Loss.FAIL_SAFE)

@@ -6,6 +6,7 @@ import math
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from kvnode.model.causes import Attribution
 from kvnode.model.holds import Decision
 
 
@@ -29,6 +30,7 @@ class ExpectedChange(NamedTuple):
 
     until: float = -math.inf
     value: Any = None
+    cause: Attribution | None = None
 
 
 @dataclass(eq=False, slots=True)

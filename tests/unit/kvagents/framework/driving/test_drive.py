@@ -386,7 +386,7 @@ async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(mor
             kv.put("set", "on", lease_s=5)
             await anyio.sleep(1)
         assert pump.done == [1] * 5
-    assert sum(str(path) == "@.commands.pump.t.set" for path, _ in kv.writes) == records
+        assert sum(str(path) == "@.commands.pump.t.set" for path, _ in kv.writes) == records
 
 
 @pytest.mark.slow

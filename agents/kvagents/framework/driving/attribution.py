@@ -1,0 +1,148 @@
+"""Names the cause of each write, and credits each change of a device to one. Pure.
+
+Nothing here affects what is written. The result goes into the record, where ``kvnode.model.causes`` reads it.
+
+For example, a person opens a valve, and the agent stops. The last write has the cause "fail-safe value at a stop".
+It replaces the person's command as the cause once the valve shows that value, and no sooner, since a write may fail.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, Final
+
+from kvagents.framework.driving.classification import Origin
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import Delivery, PartState
+from kvagents.framework.driving.target import Cause
+from kvagents.framework.planning.deadband import is_number
+from kvagents.framework.planning.habits import TRAVEL_S
+from kvnode.model.causes import OBSERVED, Attribution, Reason
+from kvnode.model.holds import Decision
+from kvnode.model.outcomes import unmarked
+
+if TYPE_CHECKING:
+    from kvagents.framework.driving.device_state import DeviceState
+
+SEEN_WITHIN: Final = timedelta(seconds=TRAVEL_S)
+"""A change that one host has seen this soon after another host's write is the effect of that write."""
+
+
+def of_write(part: PartState, delivery: Delivery, wall: datetime) -> Attribution:
+    """Return the cause of a delivery."""
+    target = delivery.target
+    value = delivery.value
+    if delivery.cause is Cause.SAFETY:
+        return Attribution(Reason.SAFETY, value, wall, "" if target.hold is None else target.hold.holder)
+    if delivery.cause is Cause.FAIL_SAFE:
+        return Attribution(target.reason or Reason.WRITER_LOST, value, wall)
+    of_group = part.reports.group_effect.cause
+    if delivery.cause is Cause.RESTORE and delivery.loss is None and of_group is not None and of_group.value == value:
+        return of_group
+    again = Reason.HOLD_ENDED if delivery.loss is Loss.SAFETY_HOLD else Reason.RESTORE
+    command = target.command
+    if command is None or command.value != value:
+        return Attribution(again, value, wall)
+    by = unmarked(command.author)
+    if command.lease_s is not None or part.traits.turn is not None:
+        return Attribution(Reason.COMMAND, by=by, user=command.user)
+    if delivery.cause is Cause.RESTORE:
+        return Attribution(again, value, wall, by, command.user)
+    if target.reason is not None:
+        return Attribution(target.reason, value, wall, by, command.user)
+    reason = Reason.HOLD if command.mark.hold_s and not command.is_automatic else Reason.COMMAND
+    return Attribution(reason, value, command.written, by, command.user)
+
+
+def note_accepted(part: PartState, delivery: Delivery, answer: Any, wall: datetime) -> None:
+    """Credit a write that the bus has accepted, if that is all there is to know. `answer` is the read-back, or None."""
+    if answer is None and (not part.traits.is_read or part.has(delivery.value)):
+        _credit_write(part, delivery.value, wall)
+    elif answer is not None and (answer != part.reports.value or part.has(delivery.value)):
+        _credit_write(part, answer, wall)
+
+
+def note_expected(device: DeviceState, part: PartState, value: Any, *, has_changed: bool) -> None:
+    """Credit the value that was last written, unless that write was refused or is long past."""
+    if _is_awaited(part, device.now):
+        _credit_write(part, value, device.wall)
+    elif has_changed:
+        note_unexplained(device, part, value)
+
+
+def note_unexplained(device: DeviceState, part: PartState, value: Any) -> None:
+    """Note a value that was not seen to come about. The recorded cause stands if it names this value."""
+    current = part.causes.current
+    if current is None or not part.traits.habits.is_close(current.value, value):
+        part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
+
+
+def note_origin(device: DeviceState, part: PartState, origin: Origin, *, is_first: bool) -> None:
+    """Credit any other change, according to its classification."""
+    reports = part.reports
+    value = reports.value
+    if origin in (Origin.ANSWER, Origin.PROGRESS):
+        _credit_write(part, value, device.wall)
+        return
+    effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
+    if effect is not None and effect.cause is not None:
+        part.causes.note_effect(effect.cause._replace(value=value))
+    elif origin is Origin.RETURN:
+        part.causes.note_change(Attribution(Reason.OUTAGE, value, device.wall))
+    elif origin is Origin.REVERSAL or (origin is Origin.PERSON and not is_first):
+        part.causes.note_change(Attribution(Reason.DEVICE, value, device.wall))
+    else:
+        part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
+
+
+def note_derived(device: DeviceState, part: PartState, value: Any) -> None:
+    """Credit the value of a group that follows from its members."""
+    current = part.causes.current
+    is_on_its_way = is_number(value) or value == part.reports.expected
+    if is_on_its_way and _is_awaited(part, device.now):
+        _credit_write(part, value, device.wall)
+    elif current is None or current.value != value:
+        part.causes.note_change(Attribution(Reason.MEMBERS))
+
+
+def merge(part: PartState, other: Decision) -> None:
+    """Take the cause from the record of another host, if that is the better explanation of the present value."""
+    theirs = Attribution.recorded_in(other)
+    ours = part.causes.current
+    if theirs is None or theirs.time is None or not part.has(theirs.value):
+        return
+    if ours is None or ours.reason is Reason.UNKNOWN or ours.time is None:
+        part.causes.note_change(theirs)
+    elif _last_seen(theirs, theirs.time) > _last_seen(ours, ours.time):
+        part.causes.note_change(theirs)
+
+
+def _last_seen(cause: Attribution, time: datetime) -> datetime:
+    return time if cause.reason in OBSERVED else time + SEEN_WITHIN
+
+
+def _is_awaited(part: PartState, now: float) -> bool:
+    reports = part.reports
+    if part.writing is not None or (part.delivery is not None and part.delivery.attempts):
+        return True
+    if reports.travel is not None and now < reports.travel.until:
+        return True
+    return now < reports.expected_since + max(TRAVEL_S, part.traits.habits.asleep_s)
+
+
+def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
+    """Credit the write that has asked for a value. Any other number comes from the last one, as on a motor's way."""
+    causes = part.causes
+    for write in causes.written:
+        if write.value is None:
+            causes.note_effect(write)
+            return
+        if part.traits.habits.is_close(write.value, value):
+            causes.note_effect(write._replace(value=value))
+            return
+        if is_number(value):
+            break
+    if isinstance(value, bool | str):
+        causes.note_effect(Attribution(Reason.UNKNOWN, value, wall))
+    elif causes.written:
+        causes.note_effect(causes.written[0])

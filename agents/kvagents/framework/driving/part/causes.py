@@ -1,0 +1,37 @@
+"""The cause of a part's value, and those of the writes that may yet change it. ``attribution`` makes them. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from kvnode.model.causes import Attribution, Reason
+
+_REQUESTS: Final = (Reason.COMMAND, Reason.HOLD)
+
+
+@dataclass(eq=False, slots=True)
+class Causes:
+    """Why a part has its value, and why it was written."""
+
+    current: Attribution | None = None
+    written: tuple[Attribution, ...] = ()
+    """The last two writes, the newest first, unless something else has changed the part since."""
+
+    def note_write(self, cause: Attribution) -> None:
+        """Note that a write goes out. Another attempt at a value replaces the one before."""
+        earlier = [write for write in self.written if write.value != cause.value]
+        self.written = (cause, *earlier[:1])
+
+    def note_effect(self, cause: Attribution) -> None:
+        """Note that the part shows a write. One that changes nothing counts only if somebody new has asked for it."""
+        current = self.current
+        if current is None or current.reason is Reason.UNKNOWN or current.value != cause.value:
+            self.current = cause
+        elif cause.reason in _REQUESTS or (cause.reason is Reason.SAFETY and cause.by != current.by):
+            self.current = cause
+
+    def note_change(self, cause: Attribution) -> None:
+        """Note a change that does not come from the part's own writes."""
+        self.current = cause
+        self.written = ()
