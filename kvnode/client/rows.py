@@ -13,6 +13,8 @@ from .errors import refused
 from .items import MISSING, OMITTED, Change, Gap, Reading, Sibling, Uptodate, Written
 
 if TYPE_CHECKING:
+    from kvnode.model.holds import Decision
+
     from .history import Recorded
     from .points import PointState
 
@@ -154,6 +156,8 @@ def decision_row(state: PointState) -> dict[str, Any]:
     decision, safety = state.decision, state.safety
     if decision is None or (decision.safety is None and not decision.is_chosen(state.point.command)):
         return {}
+    if decision.safety is None and decision.hold is None and _has_lost_choice(state, decision):
+        return {}
     if decision.safety is not None:
         held = safety and SafetyHold.from_entry(safety.path, safety.value)
         level = "safety"
@@ -168,3 +172,20 @@ def decision_row(state: PointState) -> dict[str, Any]:
     if decision.afterwards is not None:
         row["afterwards"] = to_data(decision.afterwards)
     return row
+
+
+def _has_lost_choice(state: PointState, decision: Decision) -> bool:
+    """Return True if the value to go back to is no longer the one that a person chose, as after a fail-safe value."""
+    from kvnode.model.causes import FAIL_SAFES, Attribution, Reason
+    from kvnode.model.outcomes import unmarked
+
+    cause = Attribution.recorded_in(decision)
+    if cause is None:
+        if not decision.fail_safe or decision.via is not None or state.command is None:
+            return False
+        command = state.command
+        is_adjusted = state.result is not None and state.result.took == decision.goal
+        return unmarked(command.author) == decision.by and command.value != decision.goal and not is_adjusted
+    if cause.time is None or decision.since is None or cause.time <= decision.since:
+        return False
+    return cause.reason in (*FAIL_SAFES, Reason.OUTAGE) and cause.value == decision.goal

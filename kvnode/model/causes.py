@@ -9,7 +9,8 @@ The device's agent knows why it writes, and records that as the ``cause`` of the
 
 from __future__ import annotations
 
-from datetime import datetime
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, Final, NamedTuple, Protocol, Self
 
@@ -17,7 +18,7 @@ from kvnode.core.path import Path
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
 
-from .holds import DEVICE, Decision, Intent, Mark
+from .holds import DEVICE, Decision, Intent, Mark, is_automatic
 from .outcomes import Outcome, Result, unmarked
 
 
@@ -51,6 +52,8 @@ class Reason(StrEnum):
 FAIL_SAFES: Final = (Reason.AGENT_STOPPED, Reason.NODE_LOST, Reason.WRITER_LOST, Reason.TRIAL)
 OBSERVED: Final = (Reason.MEMBERS, Reason.OUTAGE, Reason.DEVICE, Reason.UNKNOWN)
 """The reasons of changes that the agent has only seen. All others are those of its own writes."""
+KVNODE: Final = "kvnode"
+"""The logbook's author of a write that nobody has asked for, such as a fail-safe value."""
 
 
 class Attribution(NamedTuple):
@@ -66,14 +69,22 @@ class Attribution(NamedTuple):
     """The login with which the command was written."""
     via: Path | None = None
     """The command path of the group, the member or the other part that was written."""
+    program: bool = False
+    """True if the author is a program rather than a person."""
+
+    @classmethod
+    def of(cls, author: str, user: str | None, value: Any, time: datetime) -> Self:
+        """Return a write by this author as a cause."""
+        is_program = is_automatic(author)
+        is_hold = Mark.of(author).intent is Intent.HOLD and not is_program
+        return cls(Reason.HOLD if is_hold else Reason.COMMAND, value, time, unmarked(author), user, None, is_program)
 
     def entry(self) -> dict[str, Any]:
         """Return the ``cause`` of a record."""
-        fields = zip(self._fields, (self.reason.value, *self[1:]), strict=True)
-        entry = {key: field for key, field in fields if field is not None}
-        if not self.by:
-            del entry["by"]
-        return entry
+        entry: dict[str, Any] = {"reason": self.reason.value}
+        if self.value is not None:
+            entry["value"] = self.value
+        return entry | {key: field for key, field in zip(self._fields[2:], self[2:], strict=True) if field}
 
     @classmethod
     def recorded_in(cls, decision: Decision | None) -> Self | None:
@@ -98,7 +109,9 @@ class Attribution(NamedTuple):
         return row
 
 
-_TYPES: Final[dict[str, type]] = {"time": datetime, "by": str, "user": str, "via": Path}
+_TYPES: Final[dict[str, type]] = {"time": datetime, "by": str, "user": str, "via": Path, "program": bool}
+_SKEW: Final = timedelta(milliseconds=50)
+"""A run is dated by the rules' clock, and its commands by their node's."""
 UNKNOWN: Final = Attribution(Reason.UNKNOWN)
 
 
@@ -141,6 +154,29 @@ def explain(value: Any, decision: Decision | None, command: Request | None, resu
     return cause
 
 
+def logged_reason(cause: Any, by: str) -> Reason:
+    """Return the reason of a line of the logbook. It has a `cause` only where its author `by` does not say it."""
+    if cause in tuple(Reason):
+        return Reason(cause)
+    if cause or not by:
+        return Reason.UNKNOWN
+    return Reason.DEVICE if by == DEVICE else Reason.COMMAND
+
+
+def run_behind(runs: Any, time: datetime | None, places: Collection[Path] = ()) -> Mapping[str, Any] | None:
+    """Return the last of a rule's stored `runs` that had begun by a time. With `places`, it wrote to one of them."""
+    for run in runs if isinstance(runs, list) else ():
+        if not isinstance(run, dict) or run.get("did") == "skipped":
+            continue
+        wrote = run.get("wrote")
+        if places and not (isinstance(wrote, dict) and any(str(place) in wrote for place in places)):
+            continue
+        began = run.get("time")
+        if time is None or not isinstance(began, datetime) or began <= time + _SKEW:
+            return dict(run)
+    return None
+
+
 def _without_recorded_cause(
     value: Any, decision: Decision | None, command: Request | None, result: Result | None
 ) -> Attribution:
@@ -154,25 +190,26 @@ def _without_recorded_cause(
         return Attribution(Reason.DEVICE, value, decision.since)
     has_asked_otherwise = command is not None and unmarked(command.author) == decision.by and command.value != value
     cause = _of_command(value, command, result)
-    if cause is UNKNOWN and is_chosen and not has_asked_otherwise:  # through a group or another part
+    if cause is not UNKNOWN:
+        return cause
+    is_on_its_way = not isinstance(value, bool | str) and decision.by != DEVICE
+    if is_on_its_way and command is not None and command.value == decision.sent:
+        return _of_command(decision.sent, command, result)
+    if is_chosen and not has_asked_otherwise:  # through a group or another part
         return Attribution(Reason.COMMAND, value, decision.since, decision.by or "")
-    return cause
+    return UNKNOWN
 
 
 def _of_command(value: Any, command: Request | None, result: Result | None) -> Attribution:
-    """Return the last command as the cause, if it has asked for this value and was not refused."""
-    if command is None or (result is not None and result.outcome in (Outcome.OVERRULED, Outcome.EXPIRED)):
+    """Return the last command as the cause, if it has asked for this value and was carried out."""
+    if command is None or (result is not None and not result.is_carried_out):
         return UNKNOWN
-    intent = Mark.of(command.author).intent
-    if intent is Intent.RELEASE:
+    if Mark.of(command.author).intent is Intent.RELEASE:
         return UNKNOWN
+    asked = Attribution.of(command.author, command.principal, command.value, command.time)
     if command.value == value:
-        reason = Reason.HOLD if intent is Intent.HOLD else Reason.COMMAND
-    elif _has_adjusted(result, value):
-        reason = Reason.LIMIT
-    else:
-        return UNKNOWN
-    return Attribution(reason, command.value, command.time, unmarked(command.author), command.principal)
+        return asked
+    return asked._replace(reason=Reason.LIMIT) if _has_adjusted(result, value) else UNKNOWN
 
 
 def _has_adjusted(result: Result | None, value: Any) -> bool:

@@ -78,7 +78,7 @@ class Series(AgentKind[Target]):
     summary: ClassVar[str] = "time series for plots, totals and exports"
     role = Role.RECORDER
     tie = Tie.DIALS
-    may_read = ("@.rules.#", "@.holds.#", "@.logbook.#")
+    may_read = ("@.rules.#", "@.logbook.#")
     schema: ClassVar[str | None] = SCHEMA
     instances: ClassVar[Literal["one", "each"]] = "each"
     options: ClassVar[Sequence[Option]] = (ALLOW,)

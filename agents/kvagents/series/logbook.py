@@ -1,4 +1,4 @@
-"""The logbook: each change of a state or a setting, with the command behind it and the rule's reason. Pure.
+"""The logbook: each change of a state or a setting, with its recorded cause and the rule's reason. Pure.
 
 The lines about PATH are the points of the series ``@.logbook.PATH``, each a :class:`Line` in JSON. They are therefore
 stored, exchanged between hosts and expired like any other points. A line carries the time of the write, so all
@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
-from kvagents.framework.past.track import DAY, HOUR, micros
+from kvagents.framework.past.track import DAY, HOUR, SECOND, micros
 from kvagents.series.catalogue import LONGEST_TEXT, Catalogue, recordable
 from kvagents.series.meaning import LINES, About
 from kvagents.series.recording import Batch
@@ -24,28 +24,23 @@ from kvagents.series.sampling import TimedValue
 from kvagents.series.union import MS
 from kvnode.client import Change
 from kvnode.core.path import Path, PathError
+from kvnode.model.causes import KVNODE, OBSERVED, UNKNOWN, Attribution, Reason, explain, logged_reason, run_behind
 from kvnode.model.device_model.roles import role_of
-from kvnode.model.holds import DEVICE, ENDED, HOLDS, Intent, Mark, SafetyHold, is_automatic
-from kvnode.model.outcomes import unmarked
+from kvnode.model.holds import DEVICE, ENDED, Decision, Mark, is_automatic
+from kvnode.model.outcomes import COMMANDS, Last, record_of
 from kvnode.model.points import Point
 from kvnode.model.sources import ACTION
 
 LOGBOOK: Final = Path(("@", "logbook"))
 RULES: Final = Path(("@", "rules"))
-CAUSES: Final = (RULES, HOLDS)
-"""The subtrees that the logbook follows beside values and commands."""
+CAUSES: Final = (RULES, COMMANDS)
+"""The subtrees that have the causes of values."""
 KEEP: Final = 31 * DAY
 MOST_PER_HOUR: Final = 120
 """The lines for one value. The last one says that more were left out."""
 MOST_INPUTS: Final = 8
 MOST_AWAITING: Final = 200
 """The lines of one rule that may still get their reason."""
-RETRIED: Final = timedelta(minutes=15)
-"""A command explains a change to its value for this long, since it may have been retried."""
-PROMPT: Final = timedelta(seconds=10)
-"""A command explains any change of its device for this long, as when dimming switches a lamp on."""
-TRAVEL: Final = timedelta(seconds=90)
-"""The same for a blind."""
 FURTHER: Final = "further"
 _REPORTS: Final = {"cover": timedelta(seconds=30), "percent": timedelta(seconds=30), "brightness": timedelta(seconds=5)}
 """The kinds of values that travel, each with the longest time between two reports on its way."""
@@ -56,7 +51,6 @@ TOGETHER: Final = timedelta(seconds=1)
 _COLOURED: Final = object()
 """The value of the page of a colour temperature while its lamp shows a colour."""
 _TRAVEL_PARTS: Final = ("status", "movement", "move", "stop")
-SKEW: Final = timedelta(milliseconds=50)
 
 
 class Line(msgspec.Struct, frozen=True, array_like=True):
@@ -64,6 +58,7 @@ class Line(msgspec.Struct, frozen=True, array_like=True):
 
     `sort` is ``changed``, ``asked`` for an action such as a door opener's, or ``busy`` at the limit of an hour.
     A line of the sort ``further`` continues the travel of the line before it, and readers show only the last.
+    `cause` is a ``Reason``, unless `by` implies that: a command, a change at the device, or an unknown cause.
     """
 
     value: Any
@@ -71,28 +66,33 @@ class Line(msgspec.Struct, frozen=True, array_like=True):
     why: str = ""
     inputs: tuple[tuple[str, Any], ...] = ()
     sort: str = "changed"
+    cause: str = ""
 
 
 @dataclass(slots=True)
-class _Command:
-    """A request to a point. `is_open` until that point changes."""
+class _Output:
+    """The entries that explain the value of an output."""
 
-    point: Path
-    value: Any
-    author: str
-    by: str
-    time: datetime
-    is_open: bool = True
+    decision: Decision | None = None
+    last: Last | None = None
+    command: Change | None = None
+    """The last command. Without a record, it explains only the next change."""
+
+    def cause_of(self, value: Any) -> Attribution:
+        """Return the cause of a value that the output reports."""
+        command = self.command
+        is_answered = self.last is not None and (command is None or self.last.answers(command))
+        return explain(value, self.decision, command, self.last.result if self.last and is_answered else None)
 
 
 @dataclass(slots=True)
 class _Written:
-    """A line, and the time of the command behind it."""
+    """A line, with its cause."""
 
     path: Path
     time: int
     line: Line
-    commanded: datetime
+    cause: Attribution
 
 
 @dataclass(slots=True)
@@ -102,8 +102,9 @@ class _Page:
     value: Any = None
     time: int = 0
     count: int = 0
-    by: str = ""
-    command: _Command | None = None
+    cause: Attribution = UNKNOWN
+    written: _Written | None = None
+    """The newest line, if this run has stored it."""
 
 
 class Logbook:
@@ -116,21 +117,24 @@ class Logbook:
         self._pages: Final[dict[Path, _Page]] = {}
         self._commanded: Final[dict[Path, Path]] = {}
         """The point of each command path."""
-        self._commands: Final[dict[Path, _Command]] = {}
-        """The last command to each point, and to each device."""
+        self._recorded: Final[dict[Path, Path]] = {}
+        """The point of each record below ``@.commands``."""
+        self._outputs: Final[dict[Path, _Output]] = defaultdict(_Output)
         self._coloured: Final[dict[Path, datetime]] = {}
         """The time at which each lamp last reported a colour."""
-        self._runs: Final[dict[str, list[Any]]] = {}
+        self._runs: Final[dict[str, Any]] = {}
         self._awaiting: Final[dict[str, deque[_Written]]] = defaultdict(lambda: deque(maxlen=MOST_AWAITING))
         self._batch: Batch = ({}, [])
 
-    def declared(self, path: Path) -> Path | None:
-        """Note the source of a point. Returns the path of its commands, which must be followed too."""
+    def declared(self, path: Path) -> list[Path]:
+        """Note the source of a point. Returns the paths of its commands and its record, which must be followed too."""
         source = self._catalogue.sources.get(path)
-        if source is None or source.set is None:
-            return None
+        record = None if source is None else record_of(source)
+        if source is None or source.set is None or record is None:
+            return []
         self._commanded[source.set] = path
-        return source.set
+        self._recorded[record] = path
+        return [source.set, record]
 
     def take(self, item: Change) -> None:
         """Note a change of the tree."""
@@ -144,11 +148,11 @@ class Logbook:
         for item in sorted(changes, key=lambda item: item.stamp):
             if item.path[:2] == RULES:
                 self._ran(f"rules/{Path(item.path[2:])}", item.value)
-            elif item.path[:2] == HOLDS:
-                if (hold := SafetyHold.from_entry(item.path, item.value)) and hold.src in self._commanded:
-                    self._asked(_Command(self._commanded[hold.src], hold.value, "", hold.holder, item.time), item)
+            elif item.path[:2] == COMMANDS:
+                if item.path in self._recorded:
+                    self._noted(self._recorded[item.path], item)
             elif item.path in self._commanded:
-                self._asked(_Command(self._commanded[item.path], item.value, item.author, _by(item), item.time), item)
+                self._asked(self._commanded[item.path], item)
             elif not self._is_measurement(item):
                 point = self._catalogue.points.point(item.path)
                 if self._is_logged(point, item):
@@ -193,105 +197,110 @@ class Logbook:
         position = points.main_of(point.path.parent)
         return position in self._pages and points.point(position).kind_name == "cover"
 
-    def _asked(self, command: _Command, item: Change) -> None:
+    def _asked(self, path: Path, command: Change) -> None:
         if ENDED in Mark.of(command.author).after:
             return
-        point = self._catalogue.points.point(command.point)
-        self._commands[point.path] = self._commands[_device_of(point)] = command
-        for member in self._members_of(point):
-            self._commands[_device_of(self._catalogue.points.point(member))] = command
+        point = self._catalogue.points.point(path)
+        self._outputs[path].command = command
         is_action = point.source is not None and point.source.accepts == ACTION
-        if is_action and self._is_recorded(point.path) and not self._is_about_travel(point):
-            self._add(point.path, item, Line(recordable(item.value), command.by, sort="asked"), command.time)
+        if is_action and self._is_recorded(path) and not self._is_about_travel(point):
+            self._add(path, command, Line(recordable(command.value), sort="asked"), _writer_of(command))
 
-    def _members_of(self, group: Point) -> tuple[Path, ...]:
-        declared = None if group.source is None else group.source.device
-        about = self._catalogue.points.abouts.get(_device_of(group), group.about)
-        return group.about.members or about.members or (() if declared is None else declared.members)
+    def _noted(self, path: Path, record: Change) -> None:
+        """Take the record of an output. A read-back may be written just before the record with its cause."""
+        output = self._outputs[path]
+        output.decision = Decision.from_record(record.value)
+        output.last = Last.from_record(record.value)
+        written = self._pages[path].written if path in self._pages else None
+        if written is None or written.line.sort == "asked" or _is_exact(written.cause, written.line.value):
+            return
+        cause = output.cause_of(written.line.value)
+        is_in_time = micros((cause.time or record.time) - TOGETHER) <= written.time
+        fits = cause.value in (None, written.line.value) or cause.reason is Reason.LIMIT
+        if is_in_time and fits and cause != written.cause:
+            self._pages[path].cause = cause
+            self._attribute(written, cause)
 
     def _changed(self, point: Point, item: Change) -> None:
         page = self._pages.get(point.path)
         if page is not None and page.value == item.value and not point.is_event:
             return
-        if point.kind_name == "colour_temp" and self._stands_for_a_colour(point, item):
+        cause = self._cause_of(point, item)
+        if point.kind_name == "colour_temp" and self._stands_for_a_colour(point, item, cause):
             self._pages.setdefault(point.path, _Page()).value = _COLOURED
             return
-        line, commanded = Line(item.value, sort="asked" if point.is_event else "changed"), item.time
+        line = Line(item.value, sort="asked" if point.is_event else "changed")
         if page is not None and page.value is _COLOURED:
             line = replace(line, sort="asked")  # the same white as before the colour is not a repetition
-        command = self._command_behind(point, item)
-        if point.source is None:
-            line = replace(line, by=_by(item))
-        elif command is not None:
-            line, commanded = replace(line, by=command.by), command.time
-        elif point.source.set is not None and page is not None:
-            line = replace(line, by=DEVICE)
-        if page is not None and _continues(page, point, item, line.by, command):
+        if page is not None and _continues(page, point, item, cause):
             line = replace(line, sort=FURTHER)
-        self._add(point.path, item, line, commanded)
-        self._pages[point.path].by = line.by
-        self._pages[point.path].command = command
+        self._add(point.path, item, line, cause)
 
-    def _stands_for_a_colour(self, point: Point, item: Change) -> bool:
+    def _cause_of(self, point: Point, item: Change) -> Attribution:
+        if point.source is None:
+            return _writer_of(item)
+        if point.source.set is None:
+            return UNKNOWN
+        output = self._outputs[point.path]
+        cause = output.cause_of(item.value)
+        if output.decision is None:
+            output.command = None
+        return cause
+
+    def _stands_for_a_colour(self, point: Point, item: Change, cause: Attribution) -> bool:
         """Recognise the nearest white, which a lamp reports beside each colour."""
         lamp = point.path.parent
         if lamp in self._coloured and abs(item.time - self._coloured[lamp]) < TOGETHER:
             return True
-        latest = self._commands.get(_device_of(point))
-        if latest is None or not _is_colour(latest.value) or item.time - latest.time > PROMPT:
+        colour = None if cause.via is None else self._commanded.get(cause.via)
+        if colour is None or colour not in self._pages or not _is_colour(self._pages[colour].value):
             return False
-        if (
-            latest.is_open and latest.point.parent == lamp and latest.point in self._pages
-        ):  # back from white to its last colour
-            latest.is_open = False
-            self._add(latest.point, item, Line(latest.value, latest.by, sort="asked"), latest.time)
+        command = self._outputs[colour].command
+        if command is not None and micros(command.time) > self._pages[colour].time:  # back to its last colour
+            self._add(colour, item, Line(command.value, sort="asked"), cause)
         return True
 
-    def _command_behind(self, point: Point, item: Change) -> _Command | None:
-        if point.source is None or point.source.set is None:
-            return None
-        own, latest = self._commands.get(point.path), self._commands.get(_device_of(point))
-        if own is not None and own.is_open:
-            own.is_open = False
-            stands = Mark.of(own.author).intent is Intent.WISH  # it may have waited for the end of a hold
-            if own.value == item.value and (stands or item.time - own.time < RETRIED):
-                return own
-        if latest is None or item.time - latest.time > (TRAVEL if point.kind_name == "cover" else PROMPT):
-            return None
-        is_opposite = latest.point == point.path and isinstance(item.value, bool) and latest.value != item.value
-        return None if is_opposite and Mark.of(latest.author).intent is not Intent.RELEASE else latest
-
-    def _add(self, path: Path, item: Change, line: Line, commanded: datetime) -> None:
+    def _add(self, path: Path, item: Change, line: Line, cause: Attribution) -> None:
         time, is_new = micros(item.time), path not in self._pages
         page = self._pages.setdefault(path, _Page())
         page.value = line.value
+        page.cause = cause
+        page.written = None
         if is_new and (last := self._last(LOGBOOK / path)) is not None and time <= last.time:
             return  # an earlier run has seen this change
         page.count = page.count + 1 if time // HOUR == page.time // HOUR else 1
         page.time = page.time + 1 if time // MS == page.time // MS else time
         if page.count > MOST_PER_HOUR:
             return
-        written = _Written(
-            path, page.time, replace(line, sort="busy") if page.count == MOST_PER_HOUR else line, commanded
-        )
-        if line.by.startswith("rules/"):
+        if page.count == MOST_PER_HOUR:
+            line = replace(line, sort="busy")
+        page.written = _Written(path, page.time, line, cause)
+        self._attribute(page.written, cause)
+
+    def _attribute(self, written: _Written, cause: Attribution) -> None:
+        """Store a line with this cause."""
+        by = _name_of(cause)
+        is_implied = logged_reason("", by) is cause.reason
+        written.cause = cause
+        written.line = Line(written.line.value, by, sort=written.line.sort, cause="" if is_implied else cause.reason)
+        if by.startswith("rules/"):
             written.line = self._explained(written)
-            self._awaiting[line.by].append(written)
+            self._awaiting[by].append(written)
         self._store(written)
 
     def _ran(self, rule: str, state: Any) -> None:
         """A rule publishes a run after its commands, so earlier lines may get their reason only now."""
-        runs = state.get("runs") if isinstance(state, dict) else None
-        self._runs[rule] = [run for run in runs if _is_run(run)] if isinstance(runs, list) else []
+        self._runs[rule] = state.get("runs") if isinstance(state, dict) else None
         for written in self._awaiting.pop(rule, ()):
             if (line := self._explained(written)) != written.line:
                 written.line = line
                 self._store(written)
 
     def _explained(self, written: _Written) -> Line:
-        runs = self._runs.get(written.line.by, ())
-        run = next((run for run in runs if run["time"] <= written.commanded + SKEW), None)
-        if run is None:
+        cause = written.cause
+        time = cause.time or datetime.fromtimestamp(written.time / SECOND, UTC)
+        run = run_behind(self._runs.get(written.line.by), time)
+        if run is None or not isinstance(run.get("inputs"), dict):
             return written.line
         inputs = [(str(one.get("of")), one.get("value")) for one in run["inputs"].values() if isinstance(one, dict)]
         kept = [(of[:LONGEST_TEXT], recordable(value)) for of, value in inputs if not self._is_private(of)]
@@ -316,32 +325,37 @@ def path_in(of: str) -> Path | None:
         return None
 
 
-def _by(item: Change) -> str:
+def _writer_of(item: Change) -> Attribution:
+    return Attribution.of(item.author, item.principal, item.value, item.time)
+
+
+def _name_of(cause: Attribution) -> str:
     """Name a program by its label, and a person by their login."""
-    return (unmarked(item.author) if is_automatic(item.author) else item.principal or unmarked(item.author))[
-        :LONGEST_TEXT
-    ]
+    if cause.reason is Reason.DEVICE:
+        return DEVICE
+    if cause.reason in OBSERVED:
+        return ""
+    if cause.reason is not Reason.COMMAND and not cause.by:
+        return KVNODE
+    name = cause.by if cause.program else cause.user or cause.by
+    return name[:LONGEST_TEXT]
 
 
-def _continues(page: _Page, point: Point, item: Change, by: str, command: _Command | None) -> bool:
+def _is_exact(cause: Attribution, value: Any) -> bool:
+    """Return True if a cause names this very value, so that no later record can know better."""
+    return cause.reason is not Reason.UNKNOWN and cause.value == value
+
+
+def _continues(page: _Page, point: Point, item: Change, cause: Attribution) -> bool:
     """Return True if a blind or a dimmer is still on the way that its last line has begun."""
     longest = _REPORTS.get(point.kind_name or "")
     pause = timedelta(microseconds=micros(item.time) - page.time)
-    if longest is None or pause > longest or by != page.by:
+    if longest is None or pause > longest or _name_of(cause) != _name_of(page.cause):
         return False
-    is_same_command = command is page.command and point.source is not None
-    return is_same_command or (point.kind_name == "brightness" and pause < DIMMING)
+    is_same_move = cause.time == page.cause.time or cause.reason in OBSERVED
+    return (is_same_move and point.source is not None) or (point.kind_name == "brightness" and pause < DIMMING)
 
 
 def _is_colour(value: Any) -> bool:
     is_rgb = isinstance(value, dict) and value.keys() == {"red", "green", "blue"}
     return is_rgb and all(isinstance(channel, int | float) for channel in value.values())
-
-
-def _device_of(point: Point) -> Path:
-    return point.path if point.source is None or point.source.device is None else point.source.device.path
-
-
-def _is_run(run: Any) -> bool:
-    is_whole = isinstance(run, dict) and isinstance(run.get("time"), datetime) and isinstance(run.get("inputs"), dict)
-    return is_whole and run.get("did") != "skipped"

@@ -56,6 +56,7 @@ class LogbookReader:
         rows = []
         for time, path, line in entries:
             row = {"time": time, "path": str(path), "value": line.value, "sort": line.sort, "by": line.by}
+            row["cause"] = line.cause
             may_know = needed.get(line.by) in visible
             inputs = [(of, value) for of, value in line.inputs if (path_in(of) or needed.get(line.by)) in visible]
             rows.append(

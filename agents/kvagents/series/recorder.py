@@ -10,7 +10,7 @@ from typing import Any, Final, Protocol
 import anyio
 
 from kvagents.framework.past.track import SECOND, micros
-from kvagents.series.logbook import CAUSES, Logbook
+from kvagents.series.logbook import CAUSES, RULES, Logbook
 from kvagents.series.meaning import About
 from kvagents.series.recording import Recording
 from kvagents.series.rule import Rule
@@ -114,14 +114,16 @@ class Recorder:
     def _patterns(self) -> list[Pattern | Path]:
         catalogue = self.recording.catalogue
         return [
-            *(Pattern.below(top) for top in CAUSES if self._logbook is not None),
+            *([] if self._logbook is None else [Pattern.below(RULES)]),
             *self._commands(catalogue.sources),
             *(one for rule in catalogue.rules if rule.record is not False for one in rule.patterns),
             *catalogue.sources,
         ]
 
     def _commands(self, points: Iterable[Path]) -> list[Path]:
-        return [] if self._logbook is None else list(filter(None, map(self._logbook.declared, points)))
+        if self._logbook is None:
+            return []
+        return [path for point in points for path in self._logbook.declared(point)]
 
     async def _read_history(self) -> None:
         if not self._sink.stopped:

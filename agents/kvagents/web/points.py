@@ -29,7 +29,7 @@ async def why(request: web.Request, visitor: Visitor) -> web.Response:
 
     path = place_of(request)
     current = (await visitor.kv.history(path, limit=1)).current
-    return answer((await cause_of(visitor.kv, path, current[0].version.author if current else "")).row())
+    return answer((await cause_of(visitor.kv, path, current[0].version if current else None)).row())
 
 
 async def command(request: web.Request, visitor: Visitor) -> web.Response:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from datetime import UTC, datetime, tzinfo
 from typing import TYPE_CHECKING, Final
 
@@ -19,7 +20,7 @@ from kvnode.data.text.times import age
 from kvnode.data.text.typed_times import typed_time
 
 if TYPE_CHECKING:
-    from kvnode.client import History, Recorded
+    from kvnode.client import Client, History, Recorded
 
 if not TYPE_CHECKING:
     from kvnode.moved import names_of
@@ -71,12 +72,15 @@ async def history(console: Console, path: Path, limit: int, since: datetime | No
     out = console.output()
     async with console.client() as client:
         found = await client.history(path, limit=limit, since=since)
+        has_series = out.human and not found.past and await is_recorded(client, found)
     if not found.current and not found.past:
         await warn_if_no_point(console, path)
     if not out.human:
         out.many(recorded_row(recorded) for recorded in (*found.current, *found.past))
         return
     _table(out, found)
+    if not found.past:
+        out.line(no_past(found, is_recorded=has_series))
 
 
 def _table(out: Output, found: History) -> None:
@@ -90,12 +94,19 @@ def _table(out: Output, found: History) -> None:
     table.end()
     if found.more:
         out.line("there are more versions; raise --limit to see them")
-    if not found.past:
-        out.line(no_past(found))
 
 
-def no_past(found: History) -> str:
-    """Explain why there is no history."""
+async def is_recorded(client: Client, found: History) -> bool:
+    """Return True if a series agent has the past of a value whose node keeps none."""
+    from .why_agents import has_series
+
+    return found.keeps is None and await has_series(client, found.path)
+
+
+def no_past(found: History, *, is_recorded: bool = False) -> str:
+    """Explain why the node has no earlier versions."""
+    if is_recorded:
+        return f"the series agent records it; see kv series query {shlex.quote(str(found.path))}"
     if found.reading is not None and found.reading.is_counter:
         return f"no history is kept for {found.path}: it is a counter; the series agent can record its total"
     if found.path[:1] == ("@",) and found.path[1:2] != ("about",):

@@ -16,10 +16,11 @@ from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
+from kvnode.model.causes import KVNODE, Attribution, Reason
 from kvnode.model.holds import DEVICE
 
-from .history import no_past, shown, time_in
-from .why_answer import answer, clock, writer_of
+from .history import is_recorded, no_past, shown, time_in
+from .why_answer import answer, clock, sentence, writer_of
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
@@ -65,8 +66,8 @@ async def why(console: Console, path: Path, at: str | None) -> None:
     Replaced versions are shown if the node kept them (see kv history). If there are concurrent versions, the policy
     says which one is read. Deletes are explained too, as long as they are remembered.
 
-    For a device's value, its quality is shown too, and the last command with its outcome. If a rule, a controller or a
-    calendar issued the command, so is its reason.
+    For a device's value, the answer is the cause that its agent has recorded, such as a command, a hold or a fail-safe
+    value. A rule, a controller or a calendar adds its reason. The value's quality and last command follow.
 
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
@@ -82,7 +83,8 @@ async def why(console: Console, path: Path, at: str | None) -> None:
             out.one(line, lambda: "\n".join(_past_lines(line, zone)))
             return
         found = await client.history(path, limit=LIMIT)
-        cause = await cause_of(client, path, found.current[0].version.author if found.current else "")
+        cause = await cause_of(client, path, found.current[0].version if found.current else None)
+        past = None if found.past else no_past(found, is_recorded=await is_recorded(client, found))
     if not found.current and cause.verdict is None:
         raise CliError(f"no value at {path}, and no record of a delete on this node", Exit.NOT_FOUND)
     cause_row = cause.row()
@@ -92,7 +94,7 @@ async def why(console: Console, path: Path, at: str | None) -> None:
     now = datetime.now(UTC)
     state = _value(found.current[0]) if found.current else "has no value"
     first = f"{path} {state}: {answer(found.current[0].version if found.current else None, cause, now, zone)}"
-    out.one(row, lambda: "\n".join([first, *_lines(found, now, zone), *cause.lines(now)]))
+    out.one(row, lambda: "\n".join([first, *_lines(found, past, now, zone), *cause.lines(now)]))
 
 
 async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
@@ -111,10 +113,11 @@ async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
 def _past_lines(line: dict[str, Any], zone: tzinfo | None) -> list[str]:
     time = datetime.fromisoformat(line["time"])
     by = {"": "unknown", DEVICE: "no command: it was changed at the device, or by another controller"}
-    who = {"": "it changed", DEVICE: "it was changed at the device"}.get(line["by"], f"{line['by']} set it")
+    origin = Attribution(Reason(line["cause"]), by="" if line["by"] == KVNODE else line["by"])
+    said = sentence(origin, line["value"], line["by"], clock(time, datetime.now(UTC), zone))
     reason = f" ({line['why']})" if line["why"] else ""
     lines = [
-        f"{line['path']} = {short_value(line['value'])}: {who} {clock(time, datetime.now(UTC), zone)}{reason}",
+        f"{line['path']} = {short_value(line['value'])}: {said}{reason}",
         f"  since     {time.astimezone(zone):%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
         f"  by        {by.get(line['by'], line['by'])}",
     ]
@@ -146,10 +149,12 @@ def replaced(found: History, recorded: Recorded) -> list[Recorded]:
     return [other for other in found.past if other.replaced_by == recorded.version.dot]
 
 
-def _lines(found: History, now: datetime, zone: tzinfo | None) -> list[str]:
+def _lines(found: History, past: str | None, now: datetime, zone: tzinfo | None) -> list[str]:
     lines = []
     for recorded in found.current:
         lines += _version_lines(found, recorded, now, zone)
+    if found.current and past is not None:
+        lines.append(f"  history   {past}")
     if found.reading is not None and found.reading.lease is not None:
         lines.append(f"  lease     {lease_text(found.reading, now)}")
     if len(found.current) > 1:
@@ -178,6 +183,4 @@ def _version_lines(found: History, recorded: Recorded, now: datetime, zone: tzin
     for other in replaced(found, recorded):
         who = f"{other.version.author or '-'} at {other.version.node}"
         lines.append(f"  replaced  {shown(other)}  ({age(other.version.time, now)}, {who}, {other.version.dot})")
-    if not found.past:
-        lines.append(f"  history   {no_past(found)}")
     return lines

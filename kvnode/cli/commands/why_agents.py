@@ -5,6 +5,7 @@ from __future__ import annotations
 import platform
 import secrets
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
@@ -12,8 +13,9 @@ import anyio
 
 from kvnode.client import KvError, Refused
 from kvnode.client.points import visible
-from kvnode.core.path import Path, PathError
+from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.times import rfc3339
+from kvnode.model.causes import logged_reason
 from kvnode.model.questions import ANSWER, ANYBODY, ASK, CAUSE
 from kvnode.model.sources import STATUS, agent_path, state_of
 
@@ -44,18 +46,37 @@ async def reasons_of(client: Client, author: str, paths: Collection[Path]) -> li
 
 async def logbook_of(client: Client, path: Path, before: datetime, most: int, *, below: bool) -> list[dict[str, Any]]:
     """Return the newest lines of the logbook before a time, from the first instance that answers. Raises KvError."""
-    now, here = datetime.now(UTC), platform.node()
+    arguments = {"path": str(path), "before": round(before.timestamp() * 1e3) * 1_000, "most": most, "below": below}
+    for agent in await _series_agents(client):
+        parts = await _ask(client, agent, "logbook", arguments, LOGBOOK_S)
+        if parts is not None:
+            return [_logbook_row(line) for part in parts for line in part]
+    raise KvError("not_found", "there is no logbook, because no series agent is running")
+
+
+def _logbook_row(line: dict[str, Any]) -> dict[str, Any]:
+    time = datetime.fromtimestamp(line["time"] // 1_000 / 1e3, UTC)
+    return line | {"time": rfc3339(time), "cause": logged_reason(line.get("cause"), line["by"]).value}
+
+
+async def has_series(client: Client, path: Path) -> bool:
+    """Return True if a running series agent has recorded a value, and this user may see that."""
+    with suppress(Refused):
+        for agent in await _series_agents(client):
+            parts = await _ask(client, agent, "paths", {"patterns": [Pattern.exact(path).text]}, ANSWER_S)
+            if parts is not None:
+                return any(parts)
+    return False
+
+
+async def _series_agents(client: Client) -> list[Path]:
+    """Return the series agents that answer questions, those of this host first."""
+    now = datetime.now(UTC)
+    here = platform.node()
     async with client.tree(STATUS / "series") as rows:
         running = [row async for row in rows if state_of(row.value, now) == "running" and row.value.get("answers")]
-    arguments = {"path": str(path), "before": round(before.timestamp() * 1e3) * 1_000, "most": most, "below": below}
-    for status in sorted(running, key=lambda row: row.value.get("host") != here):
-        parts = await _ask(client, Path(status.path[len(STATUS) :]), "logbook", arguments, LOGBOOK_S)
-        if parts is not None:
-            lines = [line for part in parts for line in part]
-            return [
-                line | {"time": rfc3339(datetime.fromtimestamp(line["time"] // 1_000 / 1e3, UTC))} for line in lines
-            ]
-    raise KvError("not_found", "there is no logbook, because no series agent is running")
+    running.sort(key=lambda row: row.value.get("host") != here)
+    return [Path(row.path[len(STATUS) :]) for row in running]
 
 
 async def _ask(client: Client, agent: Path, call: str, arguments: Mapping[str, Any], wait_s: float) -> list[Any] | None:

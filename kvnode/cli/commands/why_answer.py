@@ -3,16 +3,37 @@
 from __future__ import annotations
 
 from datetime import datetime, tzinfo
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.output.render import short_value
-from kvnode.model.holds import DEVICE
-from kvnode.model.outcomes import Outcome, unmarked
+from kvnode.model.causes import Attribution, Reason
+from kvnode.model.outcomes import unmarked
 
 from .why_cause import Cause, decider
 
 if TYPE_CHECKING:
     from kvnode.client import Sibling
+
+_SENTENCES: Final = {
+    Reason.COMMAND: "{who} set {it} {time}",
+    Reason.HOLD: "{who} set {it} {time}, with a hold",
+    Reason.SAFETY: "{who} set {it} {time}, with a safety hold",
+    Reason.HOLD_ENDED: "a hold ended {time}, and it took the value that {who} had asked for",
+    Reason.RESTORE: "it was restored {time} to the value that {who} had asked for",
+    Reason.LIMIT: "{who} set {it} {time}, but the device took {value}, its limit or its nearest step",
+    Reason.AGENT_STOPPED: "it took its fail-safe value {time}, because its agent stopped",
+    Reason.NODE_LOST: "it took its fail-safe value {time}, because its agent had lost its node",
+    Reason.WRITER_LOST: "it took its fail-safe value {time}, because its last command had run out or lost its writer",
+    Reason.TRIAL: "it took its fail-safe value {time}, because a trial began",
+    Reason.MEMBERS: "it follows its members, as reported {time}",
+    Reason.OUTAGE: "it was found like this {time}, after a power cut or another outage",
+    Reason.DEVICE: "it was changed at the device {time}",
+    Reason.UNKNOWN: "it was reported {time}, and the cause is unknown",
+}
+_WITHOUT_AUTHOR: Final = {
+    Reason.HOLD_ENDED: "a safety hold ended {time}, and it went back to its earlier value",
+    Reason.RESTORE: "it was restored {time} to its earlier value, which it had lost",
+}
 
 
 def clock(time: datetime, now: datetime, zone: tzinfo | None) -> str:
@@ -36,7 +57,10 @@ def _who(author: str, principal: str | None) -> str:
 
 def answer(version: Sibling | None, cause: Cause, now: datetime, zone: tzinfo | None) -> str:
     """Say in one sentence who or what has caused a value, when, and what is wrong with it, if anything."""
-    clauses = [] if version is None else [_origin(version, cause, now, zone)]
+    clauses = [] if version is None else _origin(version, cause, now, zone)
+    if (last := cause.last_write) is not None and last.time is not None:
+        time = clock(last.time, now, zone)
+        clauses.append(f"its agent stopped {time}, and sent the fail-safe value {short_value(last.value)}")
     if cause.command is not None and cause.result is not None and not cause.result.is_carried_out:
         clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({cause.result})")
     if cause.verdict is not None and not cause.verdict.is_fresh:
@@ -44,32 +68,48 @@ def answer(version: Sibling | None, cause: Cause, now: datetime, zone: tzinfo | 
     return "; ".join(clauses)
 
 
-def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) -> str:
-    decision, command = cause.decision, cause.command
-    if decision.get("level") == "safety" or "until" in decision:
-        return decider(decision, now)
+def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) -> list[str]:
+    origin = cause.origin
     written = clock(version.time, now, zone)
-    if decision.get("who") == DEVICE:
-        since = clock(datetime.fromisoformat(decision["since"]), now, zone) if "since" in decision else written
-        return f"it was changed at the device {since}"
-    if command is not None:
-        is_adjusted = (
-            cause.result is not None and cause.result.outcome is Outcome.ADJUSTED and cause.result.took is not None
-        )
-        took = cause.result.took if cause.result is not None and is_adjusted else command.value
-        if took != version.value:
-            return f"{writer_of(version)} reported it {written}"
-        return _deed(cause, _who(unmarked(command.author), command.principal), "set", clock(command.time, now, zone))
-    verb = "deleted" if version.deleted else "set" if cause.verdict is None else "reported"
-    return _deed(cause, _who(unmarked(version.author), version.principal), verb, written)
+    if origin is None:
+        verb = "deleted" if version.deleted else "set" if cause.verdict is None else "reported"
+        who = _actor(cause, _who(unmarked(version.author), version.principal))
+        return [f"{who} {verb} it {written}{_grounds(cause)}"]
+    decision = cause.decision
+    holds = [decider(decision, now)] if decision.get("level") in ("safety", "hand") else []
+    if holds and origin.reason in (Reason.HOLD, Reason.SAFETY) and origin.by == decision["who"]:
+        return holds
+    if origin.reason is Reason.UNKNOWN:
+        return [f"{writer_of(version)} reported it {written}, and the cause is unknown", *holds]
+    time = written if origin.time is None else clock(origin.time, now, zone)
+    is_safety_rule = decision.get("level") == "safety"
+    who = _who(origin.by, origin.user) if is_safety_rule else _actor(cause, _who(origin.by, origin.user))
+    grounds = "" if is_safety_rule else _grounds(cause)
+    return [sentence(origin, version.value, who, time) + grounds, *holds]
 
 
-def _deed(cause: Cause, who: str, verb: str, time: str) -> str:
+def sentence(origin: Attribution, value: Any, who: str, time: str) -> str:
+    """Word the cause of an output's `value`. `who` names its author, and `time` its time."""
+    form = _SENTENCES[origin.reason]
+    if not origin.by:
+        form = _WITHOUT_AUTHOR.get(origin.reason, form)
+    is_elsewhere = origin.value is not None and origin.value != value
+    it = f"it to {short_value(origin.value)}" if is_elsewhere else "it"
+    text = form.format(who=who, it=it, time=time, value=short_value(value))
+    return text if origin.via is None else f"{text}, through {origin.via}"
+
+
+def _actor(cause: Cause, who: str) -> str:
+    return who if cause.rule is None else f"the rule {cause.rule}"
+
+
+def _grounds(cause: Cause) -> str:
+    """Return the reason that a rule or a controller gives, as the end of a sentence."""
     reason = cause.run.get("why") if cause.rule is not None else next(iter(cause.reasons), None)
-    deed = f"{who if cause.rule is None else f'the rule {cause.rule}'} {verb} it {time}"
-    deed = f"{deed} ({reason})" if reason else deed
+    grounds = f" ({reason})" if reason else ""
     inputs = cause.run.get("inputs")
     given = inputs.get("answer") if isinstance(inputs, dict) else None
     if isinstance(given, dict) and given.get("is_answer"):
-        return f"{deed}, after {given.get('author')} answered {short_value(given.get('value'))} via {given.get('of')}"
-    return deed
+        answered = f"{given.get('author')} answered {short_value(given.get('value'))} via {given.get('of')}"
+        return f"{grounds}, after {answered}"
+    return grounds

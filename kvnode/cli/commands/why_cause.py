@@ -1,4 +1,4 @@
-"""Traces causes for ``kv why``: from a device's report to the command, its outcome, and its author's reasons."""
+"""Traces causes for ``kv why``: from a value to the cause that its agent has recorded, and that author's reasons."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
+from kvnode.model.causes import Attribution, Reason, explain, run_behind
 from kvnode.model.holds import DEVICE
 from kvnode.model.outcomes import unmarked
 
 if TYPE_CHECKING:
-    from kvnode.client import Client, Reading, Result, Verdict
+    from kvnode.client import Client, PointState, Reading, Result, Sibling, Verdict
 
 RULES: Final = Path(("@", "rules"))
 _AUTHOR: Final = "rules/"
@@ -36,10 +37,16 @@ class Cause:
     reasons: Sequence[str] = ()
     decision: Mapping[str, Any] = field(default_factory=dict)
     """The hold or the person's command in force. Empty while rules and controllers decide."""
+    origin: Attribution | None = None
+    """The cause of an output's value. None for any other point."""
+    last_write: Attribution | None = None
+    """The fail-safe value that an output was sent at a stop, while its reading is from before."""
 
     def row(self) -> dict[str, Any]:
         """Return the machine-readable form; empty if the cause is unknown."""
         out: dict[str, Any] = {"decision": dict(self.decision)} if self.decision else {}
+        if self.origin is not None:
+            out["origin"] = self.origin.row()
         if self.command is not None:
             about = {"time": rfc3339(self.command.time), "author": self.command.author}
             out["command"] = {"path": str(self.command.path), "value": to_data(self.command.value), **about}
@@ -56,7 +63,7 @@ class Cause:
             since = "" if self.verdict.since is None else f"  ({age(self.verdict.since, now)})"
             yield f"  quality   {self.verdict}{since}"
         if self.decision:
-            yield f"  decides   {decider(self.decision, now)}"
+            yield f"  decides   {self._decider(now)}"
         if self.command is not None:
             by = f"by {unmarked(self.command.author) or 'an unnamed client'}, {age(self.command.time, now)}"
             yield f"  command   {self.command.path} = {short_value(self.command.value)}  ({by})"
@@ -74,6 +81,12 @@ class Cause:
         for name, found in inputs.items() if isinstance(inputs, dict) else ():
             if isinstance(found, dict):
                 yield f"    {name} = {short_value(found.get('value'))}  {_origin(found, now)}".rstrip()
+
+    def _decider(self, now: datetime) -> str:
+        is_unexplained = self.origin is not None and self.origin.reason is Reason.UNKNOWN
+        if is_unexplained and self.decision["who"] == DEVICE:
+            return f"the change to {short_value(self.decision['value'])} counts as a manual one"
+        return decider(self.decision, now)
 
 
 def decider(decision: Mapping[str, Any], now: datetime) -> str:
@@ -102,8 +115,8 @@ def _origin(found: Mapping[str, Any], now: datetime) -> str:
     return f"({', '.join(str(part) for part in said if part)})"
 
 
-async def cause_of(client: Client, path: Path, author: str) -> Cause:
-    """Trace the cause of the value at `path`, given its author. Parts of it may be hidden by rights or views."""
+async def cause_of(client: Client, path: Path, version: Sibling | None) -> Cause:
+    """Trace the cause of the present `version` at `path`. Parts of it may be hidden by rights or views."""
     from kvnode.client.points import read_point
     from kvnode.client.rows import decision_row
 
@@ -117,14 +130,27 @@ async def cause_of(client: Client, path: Path, author: str) -> Cause:
     )
     if state.point.source is None and state.reading is not None:
         cause = replace(cause, result=await _result_at(client, state.reading))
-    by = unmarked(author if command is None else command.author)
+    writer = command or version
+    by = "" if writer is None else unmarked(writer.author)
     places = {path} if command is None else {path, command.path}
+    if version is not None and not version.deleted and state.point.command not in (None, path):
+        origin = explain(version.value, state.decision, command, state.result)
+        cause = replace(cause, origin=origin, last_write=_unseen_fail_safe(state, origin))
+        by = origin.by
+        places = places if origin.via is None else {origin.via, origin.via.parent}
     if cause.decision.get("level") == "safety":
         by = cause.decision["who"]
     if by.startswith(_AUTHOR):
         return await _with_rule(client, cause, by.removeprefix(_AUTHOR), places)
     reasons = await reasons_of(client, by, places)
     return replace(cause, agent=by, reasons=reasons) if reasons else cause
+
+
+def _unseen_fail_safe(state: PointState, origin: Attribution) -> Attribution | None:
+    recorded = Attribution.recorded_in(state.decision)
+    if recorded is None or recorded.reason is not Reason.AGENT_STOPPED or recorded == origin:
+        return None
+    return recorded
 
 
 async def _result_at(client: Client, command: Reading) -> Result | None:
@@ -151,11 +177,9 @@ async def _with_rule(client: Client, cause: Cause, rule: str, places: set[Path])
     if state is None and (state := await _renamed_state(client, rule)) is not None:
         rule = str(Path(state.path[len(RULES) :]))
     runs = state.value.get("runs") if state is not None and isinstance(state.value, dict) else None
-    for run in runs if isinstance(runs, list) else ():
-        wrote = run.get("wrote") if isinstance(run, dict) else None
-        if isinstance(wrote, dict) and any(str(place) in wrote for place in places):
-            return replace(cause, rule=rule, run=run)
-    return replace(cause, rule=rule)
+    is_held = cause.decision.get("level") == "safety"
+    time = None if cause.origin is None or is_held else cause.origin.time
+    return replace(cause, rule=rule, run=run_behind(runs, time, places) or {})
 
 
 async def _renamed_state(client: Client, former_name: str) -> Reading | None:

@@ -25,6 +25,9 @@ from kvagents.series.tables import NEVER
 from kvagents.series.union import union
 from kvnode.cli.commands.why_agents import logbook_of
 from kvnode.core.path import ROOT, Path, Pattern
+from kvnode.model.causes import Attribution, Reason
+from kvnode.model.holds import Decision
+from kvnode.model.outcomes import record_of
 from kvnode.model.sources import PartOf, Source
 from tests.agents.series.support import T0, running, served, track, until
 
@@ -63,6 +66,14 @@ def state(*runs: tuple[datetime, str]) -> dict:
     return {"runs": [{"time": time, "did": "do", "why": why, "inputs": inputs} for time, why in runs]}
 
 
+def by_eva(seconds: float, value: object, via: Path | None = None) -> Attribution:
+    return Attribution(Reason.COMMAND, value, at(seconds), "web", "eva", via)
+
+
+def by_hand(seconds: float, value: object) -> Attribution:
+    return Attribution(Reason.DEVICE, value, at(seconds))
+
+
 class Rig:
     """A logbook on a store, in a house whose `home.people` is not recorded."""
 
@@ -81,10 +92,19 @@ class Rig:
 
     def write(self, seconds: float, path: object, value: object, author: str = "bus/a", user: str | None = None):
         about = {"time": at(seconds), "stamp": seconds, "author": author, "principal": user, "deleted": False}
+        about |= {"dot": f"pi:{seconds}", "lease": None}
         self.logbook.take(SimpleNamespace(path=Path.parse(str(path)), value=value, **about))
         named, points = self.logbook.batch()
         self.store.name(named.items())
         self.store.append(T0, points)
+
+    def record(self, seconds: float, point: Path, cause: Attribution, **more: object) -> None:
+        self.write(seconds, record_of(SOURCES[point]), Decision(cause=cause.entry()).value() | more)
+
+    def report(self, seconds: float, point: Path, value: object, cause: Attribution) -> None:
+        """Write a reading as a driver does: after the record with its cause."""
+        self.record(seconds, point, cause)
+        self.write(seconds, point, value)
 
     def lines(self, before: int = NEVER) -> list[Line]:
         paths = [Path(path[2:]) for path in self.store.series]
@@ -106,7 +126,7 @@ def test_a_press_is_one_line(rig: Rig) -> None:
 def test_a_command_for_a_group_is_the_cause_of_its_members(rig: Rig) -> None:
     rig.write(0, LAMP, False)
     rig.write(100, ALL / "set", True, "eva")
-    rig.write(101, LAMP, True)
+    rig.report(101, LAMP, True, by_eva(100, True, ALL / "set"))
     assert rig.lines()[-1] == Line(True, "eva")
 
 
@@ -115,13 +135,13 @@ def test_one_travel_of_a_blind_is_one_line(rig: Rig) -> None:
     rig.write(100, MOVE / "set", True, "web", "eva")
     rig.write(100.5, STATUS, "closing")
     for number, position in enumerate([0, 80, 40, 0]):  # Zigbee2MQTT reports the target first
-        rig.write(101 + number, BLIND, position)
+        rig.report(101 + number, BLIND, position, by_eva(100, position, MOVE / "set"))
     rig.write(105, STATUS, "stopped")
     rig.write(106, BLIND / "set", 50, "web", "eva")
     for number, position in enumerate([20, 50]):
-        rig.write(107 + number, BLIND, position)
+        rig.report(107 + number, BLIND, position, by_eva(106, 50))
     for number, position in enumerate([70, 100]):
-        rig.write(300 + 10 * number, BLIND, position)
+        rig.report(300 + 10 * number, BLIND, position, by_hand(300 + 10 * number, position))
     assert rig.lines() == [Line(100), Line(0, "eva"), Line(50, "eva"), Line(100, "device")]
 
 
@@ -144,10 +164,10 @@ def test_a_colour_is_logged_without_the_white_that_comes_with_it(rig: Rig) -> No
     for start in (100, 300):
         rig.write(start, COLOUR / "set", BLUE, "web", "eva")
         if start == 100:  # the second time, the lamp's last colour is blue already
-            rig.write(start + 0.5, COLOUR, BLUE)
-        rig.write(start + 0.6, WARMTH, 2000)
+            rig.report(start + 0.5, COLOUR, BLUE, by_eva(start, BLUE))
+        rig.report(start + 0.6, WARMTH, 2000, by_eva(start, 2000, COLOUR / "set"))
         rig.write(start + 100, WARMTH / "set", 2700, "web", "eva")
-        rig.write(start + 100.5, WARMTH, 2700)
+        rig.report(start + 100.5, WARMTH, 2700, by_eva(start + 100, 2700))
     assert [line.value for line in rig.lines()[1:]] == [BLUE, 2700, BLUE, 2700]
 
 
@@ -155,11 +175,11 @@ def a_night(rig: Rig) -> None:
     rig.write(0, LAMP, False)
     rig.write(1, "@.rules.house.night", state((at(-500), "earlier")))
     rig.write(10, LAMP / "set", True, f"{NIGHT} [wish]", "rules-house")
-    rig.write(11, LAMP, True)
+    rig.report(11, LAMP, True, Attribution.of(NIGHT, "rules-house", True, at(10)))
     rig.write(12, "@.rules.house.night", state((at(11.5), "later"), (at(10), "while motion"), (at(-500), "earlier")))
-    rig.write(13, LAMP, False)
+    rig.report(13, LAMP, False, by_hand(13, False))
     rig.write(100, LEVEL / "set", 30, "web", "eva")
-    rig.write(101, LAMP, True)
+    rig.report(101, LAMP, True, by_eva(100, True, LEVEL / "set"))
     rig.write(102, LAMP, True)
     rig.write(200, BELL / "set", True, "job/backup [program]", "job-house")
     rig.write(201, TEMP, 21.5)
@@ -191,22 +211,50 @@ def test_a_stored_logbook_opens(tmp_path: FilePath):
 
 
 @pytest.mark.parametrize(
-    ("author", "delay_s", "by"),
-    [("kv", 600, "kv"), ("kv", 3_600, "device"), (f"{NIGHT} [wish]", 7_200, NIGHT)],
-    ids=["retried", "long forgotten", "a wish after a hold"],
+    ("reason", "author", "line"),
+    [
+        (Reason.AGENT_STOPPED, "", Line(False, "kvnode", cause="fail_safe_stop")),
+        (Reason.SAFETY, NIGHT, Line(False, NIGHT, cause="safety")),
+        (Reason.HOLD_ENDED, "", Line(False, "kvnode", cause="hold_ended")),
+        (Reason.OUTAGE, "", Line(False, cause="outage")),
+        (Reason.UNKNOWN, "", Line(False)),
+    ],
 )
-def test_a_late_change_belongs_to_a_command_that_still_stands(rig: Rig, author, delay_s, by):
-    rig.write(0, LAMP, False)
-    rig.write(1, LAMP / "set", True, author)
-    rig.write(delay_s, LAMP, True)
-    assert rig.lines()[-1].by == by
+@pytest.mark.parametrize("record_at", [2, 2.01], ids=["record first", "read-back first"])
+def test_the_recorded_cause_counts_however_recent_a_command_is(rig: Rig, reason, author, line, record_at):
+    rig.write(0, LAMP / "set", True, "web", "eva")
+    rig.report(1, LAMP, True, by_eva(0, True))
+    if record_at > 2:
+        rig.write(2, LAMP, False)
+    rig.record(record_at, LAMP, Attribution(reason, False, at(2), author))
+    rig.write(2.02, LAMP, False)
+    assert rig.lines() == [Line(True, "eva"), line]
 
 
-def test_a_safety_hold_is_a_cause(rig: Rig):
-    rig.write(0, LAMP, False)
-    rig.write(1, Path(("@", "holds", *LAMP, "set", NIGHT)), {"value": True}, NIGHT)
-    rig.write(2, LAMP, True)
-    assert rig.lines()[-1].by == NIGHT
+def test_a_later_command_for_the_same_value_leaves_the_line_as_it_is(rig: Rig):
+    rig.write(0, LAMP, True)
+    rig.record(60, LAMP, by_eva(60, True))
+    assert rig.lines() == [Line(True)]
+
+
+def test_a_limit_is_noted_when_the_outcome_shows_it(rig: Rig):
+    rig.report(1, LEVEL, 80, by_eva(0, 100))
+    rig.record(5, LEVEL, by_eva(0, 100), last={"dot": "pi:0", "outcome": "adjusted", "took": 80})
+    assert rig.lines() == [Line(80, "eva", cause="limit")]
+
+
+def test_a_driver_that_records_no_causes_is_read_as_far_as_its_record_is_conclusive(rig: Rig):
+    record = record_of(SOURCES[LAMP])
+    rig.write(0, LAMP / "set", True, "web", "eva")
+    rig.write(1, record, Decision("1", "web", at(0), goal=True, sent=True).value())
+    rig.write(1, LAMP, True)
+    rig.write(2, record, Decision("1", "web", at(0), goal=False, sent=False, fail_safe=True).value())
+    rig.write(2, LAMP, False)
+    rig.write(3, record, Decision("2", "device", at(3), goal=True, sent=True).value())
+    rig.write(3, LAMP, True)
+    rig.write(4, record, Decision(safety=NIGHT, goal=True, sent=False).value())
+    rig.write(4, LAMP, False)
+    assert rig.lines() == [Line(True, "eva"), Line(False), Line(True, "device"), Line(False, NIGHT, cause="safety")]
 
 
 def test_a_restart_neither_repeats_a_line_nor_loses_its_cause(rig: Rig):
@@ -268,6 +316,7 @@ async def test_it_survives_its_host_and_follows_a_rename_and_a_deletion(tmp_path
             await kv.set("@.rules.house.night", state((datetime.now(UTC) - timedelta(seconds=1), "while motion")))
             await kv.set(LAMP / "set", True, author=NIGHT)
             await kv.set(LAMP, True)
+            await kv.set(record_of(SOURCES[LAMP]), Decision(cause=by_hand(0, False).entry()).value())
             await kv.set(LAMP, False)
             await until(partial(logged, kv), expected)
             async with running(dial, tmp_path, host="second") as second:

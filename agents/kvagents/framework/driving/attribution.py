@@ -19,7 +19,6 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TRAVEL_S
 from kvnode.model.causes import OBSERVED, Attribution, Reason
 from kvnode.model.holds import Decision
-from kvnode.model.outcomes import unmarked
 
 if TYPE_CHECKING:
     from kvagents.framework.driving.device_state import DeviceState
@@ -43,15 +42,14 @@ def of_write(part: PartState, delivery: Delivery, wall: datetime) -> Attribution
     command = target.command
     if command is None or command.value != value:
         return Attribution(again, value, wall)
-    by = unmarked(command.author)
+    asked = Attribution.of(command.author, command.user, value, command.written)
     if command.lease_s is not None or part.traits.turn is not None:
-        return Attribution(Reason.COMMAND, by=by, user=command.user)
+        return asked._replace(value=None, time=None)
     if delivery.cause is Cause.RESTORE:
-        return Attribution(again, value, wall, by, command.user)
+        return asked._replace(reason=again, time=wall)
     if target.reason is not None:
-        return Attribution(target.reason, value, wall, by, command.user)
-    reason = Reason.HOLD if command.mark.hold_s and not command.is_automatic else Reason.COMMAND
-    return Attribution(reason, value, command.written, by, command.user)
+        return asked._replace(reason=target.reason, time=wall)
+    return asked
 
 
 def note_accepted(part: PartState, delivery: Delivery, answer: Any, wall: datetime) -> None:
@@ -111,10 +109,11 @@ def merge(part: PartState, other: Decision) -> None:
     ours = part.causes.current
     if theirs is None or theirs.time is None or not part.has(theirs.value):
         return
-    if ours is None or ours.reason is Reason.UNKNOWN or ours.time is None:
-        part.causes.note_change(theirs)
-    elif _last_seen(theirs, theirs.time) > _last_seen(ours, ours.time):
-        part.causes.note_change(theirs)
+    if ours is not None and ours.time is not None and ours.reason is not Reason.UNKNOWN:
+        is_older = _last_seen(theirs, theirs.time) <= _last_seen(ours, ours.time)
+        if is_older:
+            return
+    part.causes.note_change(theirs)
 
 
 def _last_seen(cause: Attribution, time: datetime) -> datetime:

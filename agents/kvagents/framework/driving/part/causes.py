@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from kvnode.model.causes import Attribution, Reason
+from kvnode.model.causes import UNKNOWN, Attribution, Reason
 
 _REQUESTS: Final = (Reason.COMMAND, Reason.HOLD)
 
@@ -25,10 +25,10 @@ class Causes:
 
     def note_effect(self, cause: Attribution) -> None:
         """Note that the part shows a write. One that changes nothing counts only if somebody new has asked for it."""
-        current = self.current
-        if current is None or current.reason is Reason.UNKNOWN or current.value != cause.value:
-            self.current = cause
-        elif cause.reason in _REQUESTS or (cause.reason is Reason.SAFETY and cause.by != current.by):
+        current = self.current or UNKNOWN
+        is_explained = current.reason is not Reason.UNKNOWN and current.value == cause.value
+        is_new_hold = cause.reason is Reason.SAFETY and cause.by != current.by
+        if not is_explained or is_new_hold or cause.reason in _REQUESTS:
             self.current = cause
 
     def note_change(self, cause: Attribution) -> None:
