@@ -37,6 +37,7 @@ from kvnode.store.base import StoreFull
 from .address import AddressProgram, Interface
 from .devices import Gpio, Knx, Modbus, SimulatedDevice
 from .files import checked_house, derived_rights, installed
+from .invariants import checking_invariants
 from .loop import VirtualLoop
 from .mqtt import Mqtt
 from .network import ROUTER, running_place
@@ -56,10 +57,11 @@ USER: Final = OWNER
 DEVICES: Final[dict[str, type[SimulatedDevice]]] = {one.kind: one for one in (Gpio, Modbus, Knx, Mqtt, Wallbox, Phone)}
 
 
+@checking_invariants()
 def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
     """Run `story` with an empty house, in virtual time, and return its result. The same `seed` gives the same history.
 
-    An exception that has ended a node, an agent or a device is raised at the end.
+    An exception that has ended a node, an agent or a device is raised at the end, and so is a broken invariant.
     """
 
     async def main(folder: FilePath) -> T | Exception:

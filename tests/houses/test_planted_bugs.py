@@ -51,7 +51,7 @@ def yields(value: Any) -> Replace:
 def repeats(original: Callable[..., Any]) -> Callable[..., Any]:
     def accepted(self: DeviceMachine, part: PartState, answer: Any) -> None:
         original(self, part, answer)
-        part.repeat.schedule(part.tried_at + 5)
+        part.repeat.restart(part.tried_at, 5)
 
     return accepted
 

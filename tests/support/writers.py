@@ -1,7 +1,8 @@
 """Finds the modules that change the fields of a state, by reading their source.
 
-Fields are recognised by name. A change is an assignment, a ``del``, or a call such as ``append``, also through a local
-variable that stands for the field. Constructors only give fields their first values, and do not count.
+Fields are recognised by name; of two with one name, a file is taken to mean its own. A change is an assignment, a
+``del``, or a call such as ``append``, also through a local variable that stands for the field. Constructors only give
+fields their first values, and do not count.
 """
 
 from __future__ import annotations
@@ -21,10 +22,12 @@ CONSTRUCTORS = ("__init__", "__post_init__")
 def writers(state_files: Iterable[Path], classes: set[str], files: Iterable[Path]) -> dict[str, set[Path]]:
     """Return the `files` that change each field of the `classes`, which the `state_files` define."""
     fields = {}
+    homes = {}
     for file in state_files:
         for node in ast.walk(ast.parse(file.read_text())):
             if isinstance(node, ast.ClassDef) and node.name in classes:
                 fields[node.name] = set(_fields_of(node))
+                homes[node.name] = file
     assert fields.keys() == classes, f"these classes have moved: {classes - fields.keys()}"
 
     found: dict[str, set[Path]] = defaultdict(set)
@@ -32,9 +35,10 @@ def writers(state_files: Iterable[Path], classes: set[str], files: Iterable[Path
         for own_class, function in _functions(ast.parse(file.read_text())):
             for attribute in _changed_in(function):
                 is_own = isinstance(attribute.value, ast.Name) and attribute.value.id == "self"
-                for name in {own_class} & classes if is_own else classes:
-                    if attribute.attr in fields[name]:
-                        found[f"{name}.{attribute.attr}"].add(file)
+                candidates = {own_class} & classes if is_own else classes
+                names = [name for name in candidates if attribute.attr in fields[name]]
+                for name in [name for name in names if homes[name] == file] or names:
+                    found[f"{name}.{attribute.attr}"].add(file)
     return dict(found)
 
 

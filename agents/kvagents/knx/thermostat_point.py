@@ -159,7 +159,7 @@ class ThermostatPoint(ReportedSetpoint):
 
     @origins.setter
     def origins(self, origins: list[Origin]) -> None:
-        is_control_loop = self.part.is_leased  # which must not wear out the disk
+        is_control_loop = self.part.watchdog.is_leased  # which must not wear out the disk
         self.part.origins = None if is_control_loop else [origin._asdict() for origin in origins]
 
     def _end_protection(self) -> None:

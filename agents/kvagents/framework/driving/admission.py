@@ -31,7 +31,7 @@ from kvnode.model.trial import HELD_BACK
 
 def commanded(device: DeviceState, part: PartState, command: Command) -> None:
     """Take a write to the command path: a new one, one that was there at the start, or a lease that has ended."""
-    part.received.note_write(command)
+    part.received.on_write(command)
     part.binding.note_command()
     intent = command.mark.intent
     if part.traits.turn is not None:
@@ -55,13 +55,13 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
         part.overrule(None if command.is_over else command, why)
     elif command.is_over:
         end_lease(device, part, command)
-    elif command != part.received.taken:  # a binding that restarts gets its command again
+    elif command != part.watchdog.command:  # a binding that restarts gets its command again
         _take_command(device, part, command)
 
 
 def _is_answered(part: PartState, command: Command) -> bool:
     """Return False for a lease that only shares the outcome of an earlier one by its holder."""
-    last = part.ledger.record.last
+    last = part.records.current.last
     return command.lease_s is None or (last is not None and last.dot == command.dot)
 
 
@@ -70,7 +70,7 @@ def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED
     if part.traits.rules.is_action and part.result(command) is not None:
         return  # the other side has carried it out
     result = Result(Outcome.OVERRULED, why)
-    part.ledger.note_result(Last(command.dot, result))
+    part.records.note_result(Last(command.dot, result))
 
 
 def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
@@ -78,7 +78,7 @@ def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
     if command is None:
         fail_safe.abandon(part)
     else:
-        part.received.note_write(command)
+        part.received.on_write(command)
         request_slot.fill(device, part, Target(command.value, Cause.COMMAND, command))
 
 
@@ -95,7 +95,7 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
     A command that agrees with a safety hold is admitted. A lease against one is not refused but noted, so that its end
     still leads to the fail-safe value.
     """
-    is_known = command == part.received.taken or part.ledger.earlier.has_executed(command)
+    is_known = command == part.watchdog.command or part.records.at_start.has_executed(command)
     if part.traits.rules.is_action:
         if command.mark.intent is Intent.HOLD:
             return "an action cannot be held"
@@ -112,39 +112,37 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
 def _take_command(device: DeviceState, part: PartState, command: Command) -> None:
     """Put an ordinary command in the request slot, unless it is too old or was executed before."""
     rules = part.traits.rules
-    was_executed = part.ledger.earlier.has_executed(command)
+    was_executed = part.records.at_start.has_executed(command)
     age_s = (device.wall - command.written).total_seconds()
-    if part.is_leased and command.lease_s is None:
-        part.backing.abandon()
-    part.backing.begin_renewal(part.renewal_due)
-    part.received.take(command)
+    part.watchdog.on_command(command, part.renewal_due)
     if not was_executed and age_s > rules.command_age_s and manual.is_waiting_hold(device, part, command, age_s):
         manual.hold_unreached(device, part, command, command.mark.hold_s - age_s)
         return
     if not was_executed and (_is_untimely(device, part, command, age_s) or _has_expired(part, command)):
         return
-    part.backing.renew(request_slot.renewal_deadline(device, part), is_lease=command.lease_s is not None)
-    target = Target(command.value, Cause.COMMAND, command, lease_ends=device.now + (command.lease_s or math.inf))
-    if command.dot == part.ledger.earlier.dot and part.result(command) is None:
+    part.watchdog.on_judged(request_slot.renewal_deadline(device, part), is_admitted=True)
+    lease_ends = device.now + (command.lease_s or math.inf)
+    if command.dot == part.records.at_start.dot and part.result(command) is None:
         part.answer(command, SENT)  # an earlier run did not see the answer
     if was_executed and rules.restore and part.traits.is_restored:
-        last_value = part.slots.last_value.value
-        if last_value is not None and command.lease_s is None and rules.renew_within_s is None:
-            target.value = last_value  # a person may have changed it since
-        target.is_due = False
-        part.slots.admit(target)
+        value = part.slots.last_value.value  # a person may have changed it since
+        if value is None or command.lease_s is not None or rules.renew_within_s is not None:
+            value = command.value
+        part.slots.admit(Target(value, Cause.COMMAND, command, is_due=False, lease_ends=lease_ends))
         part.losses.lose_value(Loss.RESTART)
     elif was_executed and part.slots.last_value.value == rules.fail_safe:  # as a stop of the agent leaves it
         fail_safe.note_lost_command(device, part)
     elif not was_executed and contest(part, command, device.sender):
+        expires = math.inf
         if not part.traits.is_ageless(command.value):
-            target.expires = device.now + rules.command_age_s - max(age_s, 0.0)
+            expires = device.now + rules.command_age_s - max(age_s, 0.0)
+        target = Target(command.value, Cause.COMMAND, command, expires=expires, lease_ends=lease_ends)
         request_slot.fill(device, part, target)
 
 
 def _has_expired(part: PartState, command: Command) -> bool:
     """Return True if an earlier run has reported a command as expired. That stands, whatever this host's clock says."""
-    last = part.ledger.earlier.last
+    last = part.records.at_start.last
     return last is not None and last.dot == command.dot and last.result.outcome is Outcome.EXPIRED
 
 
@@ -154,7 +152,7 @@ def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: 
     if age_s > rules.command_age_s and not part.traits.is_ageless(command.value):
         why = f"a command {age_s:.0f} s old is not carried out, {rules.command_age_s:g} s is the limit"
         device.sender.expire(part, command, f"{why}: send it again")
-        part.backing.refuse_renewal(request_slot.renewal_deadline(device, part))
+        part.watchdog.on_judged(request_slot.renewal_deadline(device, part), is_admitted=False)
         if not part.slots.has_standing_request:
             part.slots.withdraw()  # it may have meant to undo the command before
         return True
@@ -168,20 +166,17 @@ def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: 
 
 def end_lease(device: DeviceState, part: PartState, command: Command) -> None:
     """Drop the request of a lease that has ended, which leads to the fail-safe value."""
-    if command == part.received.taken:
+    if command == part.watchdog.command:
         return
-    was_executed = part.ledger.earlier.has_executed(command)
-    ends_last_command = replace(command, is_over=False) == part.received.taken
-    was_taken = was_executed or command.dot == part.ledger.record.dot or ends_last_command
-    part.received.take(command)
+    was_executed = part.records.at_start.has_executed(command)
+    ends_last_command = replace(command, is_over=False) == part.watchdog.command
+    was_taken = was_executed or command.dot == part.records.current.dot or ends_last_command
+    part.watchdog.on_lease_end(command, was_executed=was_executed, has_fail_safe=part.slots.fail_safe is not None)
     part.slots.withdraw()
-    part.backing.stop_timer()
     if part.slots.fail_safe is None:
-        if part.backing.may_hold_lease or was_executed:
-            part.backing.abandon()
         part.repeat.cancel()  # so that the device's own time-out can strike
     if not was_taken:
         device.sender.expire(part, command, "a command whose lease has ended is not carried out")
     device.sender.give_up(part)
     if (result := part.result(command)) is not None:  # it must not stand for its holder's next lease
-        part.ledger.note_result(Last(command.dot, result))
+        part.records.note_result(Last(command.dot, result))

@@ -22,7 +22,7 @@ from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result
 
 def accept(device: DeviceState, part: PartState, request: Target) -> None:
     """Let a request take effect that agrees with the safety hold."""
-    request.is_due = False
+    request.take()
     write_results.take_effect(device, part, Delivery(request, request.value, request.cause, request.command))
     _follow_move(part)
     if request.command is not None:
@@ -32,14 +32,14 @@ def accept(device: DeviceState, part: PartState, request: Target) -> None:
 def _answer(device: DeviceState, part: PartState, request: Target, command: Command) -> None:
     """Give an accepted request its outcome. If the device lacks the value, the hold's delivery reports on it."""
     hold = part.slots.safety
-    if part.reports.away is not None:
-        part.answer(command, Result(Outcome.FAILED, part.reports.away, is_retried=True))
+    if part.presence.away is not None:
+        part.answer(command, Result(Outcome.FAILED, part.presence.away, is_retried=True))
     elif part.delivery is None and (part.has(request.value) or not part.traits.is_read):
         part.answer(command, DONE if part.has(request.value) else SENT)
     else:
         part.answer(command, ON_ITS_WAY)
         if part.delivery is not None:
-            part.delivery.command = command
+            part.delivery.serve(part.delivery.target, command)
         elif hold is not None and request.cause is not Cause.WISH:  # as for a door that has turned back
             device.sender.begin(part, Delivery(hold, hold.value, Cause.SAFETY, command))
 

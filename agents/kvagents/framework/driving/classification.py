@@ -9,14 +9,15 @@ For example, a blind at 100 is sent to 20. Its reports of 80 and 50 come closer,
 
 from __future__ import annotations
 
-import math
 from enum import Enum, auto
 from typing import Any, Final
 
-from kvagents.framework.driving.part.reports import ExpectedChange, Travel
+from kvagents.framework.driving.part.presence import Reach
+from kvagents.framework.driving.part.reports import ExpectedChange
+from kvagents.framework.driving.part.travel import Travel, is_closer, usual_s
 from kvagents.framework.driving.parts import SETTLE_S, PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S, USUAL_TRAVEL_S
+from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S
 from kvnode.model.causes import Attribution
 
 GROUP_S: Final = 15.0
@@ -31,7 +32,7 @@ class Origin(Enum):
     ANSWER = auto()
     """The device has answered a write, though not with the value that was asked for."""
     PROGRESS = auto()
-    """It is on its way to that value."""
+    """The device is on its way to that value."""
     REVERSAL = auto()
     """A door has turned back."""
     OTHER_PART = auto()
@@ -53,19 +54,19 @@ def classify(part: PartState, before: Any, now: float, *, is_first: bool, is_hel
         return Origin.GROUP
     if _follows_another_part(part, now):
         return Origin.OTHER_PART
-    if reports.away is not None or reports.returns_until < math.inf:
+    if part.presence.reach is not Reach.PRESENT or now < part.presence.blackout_until:
         return Origin.RETURN
-    if now < reports.blackout_until or (is_first and part.traits.is_set_at_start):
+    if is_first and part.traits.is_set_at_start:
         return Origin.RETURN
     if is_first and part.is_left_on:  # its agent has died before it could record the write
         return Origin.RETURN
-    if is_first and reports.may_be_outdated:
+    if is_first and part.presence.may_be_outdated:
         return Origin.RETURN if is_held else Origin.LOST_HOST
     return Origin.PERSON
 
 
 def _on_its_travel(part: PartState, now: float) -> Origin | None:
-    """Explain the position of a motor that we have started. It may take a moment to turn round."""
+    """Explain the position of a motor that the agent has started. A motor may take a moment to turn round."""
     travel = part.reports.travel
     value = part.reports.value
     habits = part.traits.habits
@@ -77,7 +78,7 @@ def _on_its_travel(part: PartState, now: float) -> Origin | None:
         return None
     is_starting = not travel.has_moved and now < travel.begun + SETTLE_S
     is_pausing = travel.has_moved and habits.is_close(travel.nearest, value)
-    if is_starting or is_pausing or _is_closer(value, travel.nearest, travel.end):
+    if is_starting or is_pausing or is_closer(value, travel.nearest, travel.end):
         return Origin.PROGRESS
     has_opened = travel.is_announced and not travel.has_moved and travel.end > travel.nearest
     return Origin.REVERSAL if habits.is_door and not has_opened else None  # a contact says "open" at once
@@ -92,7 +93,7 @@ def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
         return Origin.ANSWER
     if not (is_number(reports.value) and is_number(before) and is_number(reports.expected)):
         return Origin.ANSWER if elapsed_s < max(SETTLE_S, habits.patience_s) else None
-    if _is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, habits.asleep_s):
+    if is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, habits.asleep_s):
         return Origin.PROGRESS
     return Origin.ANSWER if elapsed_s < SETTLE_S or _is_being_searched(part, now) else None
 
@@ -118,11 +119,7 @@ def _fits(part: PartState, effect: ExpectedChange, before: Any) -> bool:
         return True
     if not (is_number(value) and is_number(before) and is_number(effect.value)):
         return False
-    return habits.has_motor or _is_closer(value, before, effect.value)
-
-
-def _is_closer(value: float, before: float, end: float) -> bool:
-    return abs(value - end) < abs(before - end)
+    return habits.has_motor or is_closer(value, before, effect.value)
 
 
 # -- expectations --------------------------------------------------------------------------------------------------
@@ -130,16 +127,13 @@ def _is_closer(value: float, before: float, end: float) -> bool:
 
 def expect(part: PartState, value: Any, cause: Attribution, now: float) -> None:
     """Note the reports that a write will cause, at its own part and at the others."""
-    reports = part.reports
     habits = part.traits.habits
-    if habits.has_motor or habits.kind == "move":
-        reports.begin_travel(_travel_to(part, value, now))
-    reports.expect(value, now)
+    travel = _travel_to(part, value, now) if habits.has_motor or habits.kind == "move" else None
+    part.reports.on_write(value, travel, now)
     for other in part.others:
         implied = habits.power(value) if other is part.main else None
         until = now + habits.duration_s(value) + SETTLE_S
-        other.reports.expect_from_part(ExpectedChange(until, implied, cause._replace(via=part.traits.src)))
-        other.reports.end_travel()  # a motor does one thing at a time
+        other.reports.on_part_write(ExpectedChange(until, implied, cause._replace(via=part.traits.src)))
 
 
 def _travel_to(part: PartState, value: Any, now: float) -> Travel | None:
@@ -152,7 +146,7 @@ def _travel_to(part: PartState, value: Any, now: float) -> Travel | None:
     if start is not None and habits.is_close(end, start):
         return None
     is_followed = habits.patience_s > 0 and not is_move
-    return Travel(start, end, now, now + (habits.patience_s if is_followed else _usual_s(start, end)), nearest=start)
+    return Travel(start, end, now, now + (habits.patience_s if is_followed else usual_s(start, end)), nearest=start)
 
 
 def _position_of(part: PartState | None, now: float) -> Any:
@@ -164,55 +158,6 @@ def _position_of(part: PartState | None, now: float) -> Any:
         return reports.travel.nearest
     position = reports.value if part.traits.is_read else reports.sent
     return position if is_number(position) else None
-
-
-def _usual_s(start: Any, end: float) -> float:
-    share = 1.0 if start is None else min(abs(end - start) / _OPEN, 1.0)
-    return max(SETTLE_S, USUAL_TRAVEL_S * share)
-
-
-def note_arrival(part: PartState, now: float) -> None:
-    """Note that a part reports the value that it was given. Zigbee2MQTT does so before a motor has even started."""
-    reports = part.reports
-    travel = part.reports.travel
-    reports.note_arrival()
-    if travel is None:
-        return
-    if travel.has_moved or now >= travel.begun + SETTLE_S:
-        reports.end_travel()
-    else:
-        travel.is_announced = True
-        travel.until = travel.begun + min(_usual_s(travel.start, travel.end), part.traits.habits.patience_s or math.inf)
-
-
-def note_progress(part: PartState, now: float) -> None:
-    """Note a position that a motor reports on its way."""
-    travel = part.reports.travel
-    value = part.reports.value
-    if travel is None or now >= travel.until:
-        return
-    if travel.nearest is not None and _is_closer(value, travel.nearest, travel.end):
-        travel.has_moved = True
-        travel.nearest = value
-    elif not travel.has_moved:
-        travel.nearest = value
-    travel.until = now + TRAVEL_S
-
-
-def note_position(part: PartState) -> None:
-    """End the travel that an up or down button has started, once the main part reports its end."""
-    for other in part.others:
-        travel = other.reports.travel
-        if travel is not None and other.traits.habits.kind == "move" and part.has(travel.end):
-            other.reports.end_travel()
-
-
-def note_group_effect(part: PartState) -> None:
-    """Stop expecting the effect of a group once it has come. The next change has another cause."""
-    reports = part.reports
-    habits = part.traits.habits
-    if not habits.has_motor and habits.is_close(reports.group_effect.value, reports.value):
-        reports.end_group_effect()
 
 
 def implied_by(write: SharedWrite, part: PartState) -> Any:

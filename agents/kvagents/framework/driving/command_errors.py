@@ -34,7 +34,7 @@ class CommandErrors:
     def report_failure(self, part: PartState, delivery: Delivery, result: Result) -> None:
         """Open the error for a value that the device has not taken, unless it is known to be away."""
         habits = part.traits.habits
-        if part.reports.away is not None:
+        if part.presence.away is not None:
             return
         if habits.is_door:
             self.report_stopped_door(part, result)

@@ -15,7 +15,7 @@ def contest(part: PartState, command: Command, sender: Sender) -> bool:
         if other.received.newest is not None and _loses(part, command, other, other.received.newest):
             sender.give_up(part)
             part.overrule(command, _displaced_by(other.received.newest))
-            if part.backing.is_abandoned:
+            if part.watchdog.is_abandoned:
                 part.slots.withdraw()
             return False
     for other in part.others:

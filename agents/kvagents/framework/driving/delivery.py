@@ -10,7 +10,7 @@ Each part has at most one delivery::
 
 A delivery also ends when the target changes, when a person operates the device, and when its command is too old.
 
-For example, "on" is published to a plug, and the radio loses it. The delivery is AWAITED until the plug's patience is
+For example, "on" is published to a plug, and the radio loses it. The delivery is AWAITED until the plug's time is
 up. The outcome is then ``sent``, the plug is asked for its state, and the delivery is DUE again in about 4 s. The plug
 confirms the second attempt, and the outcome becomes ``done``. A second miss would have opened ``no_answer``.
 
@@ -60,8 +60,7 @@ class Sender:
         old = part.delivery
         if old is not None and delivery.cause is Cause.FAIL_SAFE and part.result(old.command) is None:
             part.overrule(old.command, "the output has taken its fail-safe value")
-        if old is not None and old.attempts and old.value != delivery.value:
-            delivery.overtakes = old.value
+        delivery.overtake(old)
         part.delivery = delivery
         part.repeat.reset()
 
@@ -144,8 +143,7 @@ class Sender:
         delivery = part.delivery
         if delivery is None or delivery.phase is not Phase.DUE:
             return None
-        if delivery.must_ask:
-            delivery.must_ask = False
+        if delivery.take_question():
             return Ask()
         if part.traits.rules.is_action and (away := _reason_for_absence(part)) is not None:
             part.answer(delivery.command, Result(Outcome.FAILED, away))
@@ -191,16 +189,16 @@ class Sender:
         part.applied = delivery
         part.tried_at = self.now
         attribution.note_accepted(part, delivery, answer, self.wall)
-        part.reports.note_accepted(delivery.value, answer, is_read=part.traits.is_read)
+        part.reports.on_accepted(delivery.value, answer, is_read=part.traits.is_read)
 
     def accepted(self, part: PartState, delivery: Delivery, answer: Any) -> None:
         """Go on after :meth:`note_sent`, once the write has had its effect on who decides."""
         traits = part.traits
         is_reached = part.has(delivery.value) if answer is None else traits.habits.is_close(delivery.value, answer)
         if is_reached and not verdicts.may_yet_change(part, delivery, answer):
-            part.reports.stop_expecting()
-        if traits.rules.repeat_s is not None and delivery is part.delivery:
-            part.repeat.schedule(self.now + traits.rules.repeat_s)
+            part.reports.on_confirmed()
+        if delivery is part.delivery:
+            part.repeat.restart(self.now, traits.rules.repeat_s)
         verdict = verdicts.of_write(part, delivery, answer, is_reached=is_reached)
         if verdict.step is Step.AWAIT and answer is not None:
             delivery.note_report()
@@ -209,7 +207,7 @@ class Sender:
     def refused(self, part: PartState, delivery: Delivery, error: Failed, *, is_explained: bool) -> None:
         """Handle a write that has failed. If that `is_explained`, another error names the cause already."""
         refusal = verdicts.of_refusal(part, delivery, error, self.now)
-        part.reports.note_refused()
+        part.reports.on_refused()
         part.tried_at = self.now
         part.answer(delivery.command, refusal.result)
         if refusal.needs_error and not is_explained:
@@ -230,7 +228,7 @@ class Sender:
         answer_s = part.traits.habits.answer_s
         if self.now >= delivery.due:
             if not delivery.has_reported and not part.has(delivery.value):
-                part.reports.note_silence()
+                part.reports.on_timeout()
             self.go_on(part, delivery, verdicts.of_wait(part, delivery, self.now))
         elif part.result(delivery.command) is None and self.now >= part.tried_at + answer_s:
             part.answer(delivery.command, ON_ITS_WAY if answer_s else SENT)
@@ -258,7 +256,7 @@ class Sender:
         elif part.result(delivery.command) is None:
             part.answer(delivery.command, SENT)
         if delivery is part.delivery and delivery.cause is Cause.FAIL_SAFE:
-            part.backing.abandon()
+            part.watchdog.abandon()
         is_defied = delivery.cause is Cause.SAFETY and result != UNANSWERED
         self._pause(delivery, INSIST if is_defied else RESEND, must_ask=True)
         if result.outcome is Outcome.FAILED and delivery is part.delivery and verdicts.fails_for_good(part, delivery):
@@ -293,8 +291,8 @@ class Sender:
             part.received.outdate(wish)
         if part.slots.request is delivery.target:
             part.slots.withdraw()
-            part.backing.settle()
+            part.watchdog.settle()
 
 
 def _reason_for_absence(part: PartState) -> str | None:
-    return next((sibling.reports.away for sibling in (part, *part.others) if sibling.reports.away), None)
+    return next((sibling.presence.away for sibling in (part, *part.others) if sibling.presence.away), None)

@@ -30,10 +30,10 @@ from kvagents.framework.driving.classification import Origin
 from kvagents.framework.driving.command_errors import STOPPED
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
-from kvagents.framework.driving.parts import SETTLE_S, PartState, Phase
+from kvagents.framework.driving.part.presence import Reach
+from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.driving.verdicts import DONE, UNANSWERED
-from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TILT
 from kvnode.model.causes import UNKNOWN
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome
@@ -45,47 +45,42 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
     habits = part.traits.habits
     if part.traits.rules.is_action:
         return
-    if reports.elsewhere is not None and _was_read_elsewhere(device, part, value):
+    if part.presence.elsewhere is not None and _was_read_elsewhere(device, part, value):
         return
     before = reports.value
-    is_first = reports.is_unread
-    is_same = value == before
-    if not is_same and is_number(value) and is_number(before):
-        is_same = abs(value - before) <= delta
+    is_first = part.presence.on_report()
     is_expected = habits.is_close(reports.expected, value)
-    reports.note_reading(value, is_noise=is_same and not is_expected)
+    has_changed = reports.on_reading(value, delta, is_expected=is_expected)
     for written in device.parts.values():
-        is_its_effect = not is_same and (is_expected or written is not part)
+        is_its_effect = has_changed and (is_expected or written is not part)
         if written.writing is not None and is_its_effect:
-            manual.choose_by_command(
-                device, written, written.writing
-            )  # a rule that reacts to the reading has to know of it
+            manual.choose_by_command(device, written, written.writing)  # a rule may react to the reading
     if is_expected:
-        attribution.note_expected(device, part, value, has_changed=not is_same)
-        classification.note_arrival(part, device.now)
-    elif not is_same and (before is not None or reports.travel is not None):
+        attribution.note_expected(device, part, value, has_changed=has_changed)
+        reports.on_arrival(device.now, habits.patience_s)
+    elif has_changed and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
         attribution.note_origin(device, part, origin, is_first=is_first)
         _react(device, part, origin)
     elif before is None:
         attribution.note_unexplained(device, part, value)
     if not is_cached:
-        reports.end_blackout()
-    if habits.kind == "cover":
-        classification.note_position(part)
-    if reports.reads_until < math.inf:
+        part.presence.end_blackout()
+    for other in part.others:
+        if habits.kind == "cover" and other.traits.habits.kind == "move":
+            other.reports.on_position(part.has)
+    if part.presence.reads_until < math.inf:
         reconcile.end_first_reading(device, part)
     for affected in device.parts.values():
-        if affected is part or (part is part.main and affected.traits.habits.surely_switches):
-            affected.reports.end_silence()
+        if affected is part or (part is part.main and affected.reports.on_main_reading(affected.traits.habits)):
             _confirm(device, affected)
-    if device.safety.ruling is not None and (is_first or not is_same):
+    if device.safety.ruling is not None and (is_first or has_changed):
         device.safety.correct(part, before)
 
 
 def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> bool:
     """Handle a first reading that the record of another instance explains. Returns False for any other."""
-    other = part.reports.take_elsewhere()
+    other = part.presence.take_elsewhere()
     if other is None or value == part.reports.value or not part.traits.habits.is_close(other.found, value):
         return False
     reported_elsewhere(device, part, value)
@@ -98,7 +93,8 @@ def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> boo
 def reported_elsewhere(device: DeviceState, part: PartState, value: Any) -> None:
     """Take the reading of another instance. Its record has any choice, so the device counts as having been away."""
     if value != part.reports.value and not part.traits.rules.is_action:
-        part.reports.begin_return(device.now + SETTLE_S)
+        if part.presence.reach is not Reach.AWAY:
+            part.presence.on_back(device.now)
         reported(device, part, value, 0.0)
         part.causes.note_change(UNKNOWN)
 
@@ -108,17 +104,16 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
     traits = part.traits
     reports = part.reports
     if origin is Origin.PROGRESS:
-        classification.note_progress(part, device.now)
         motors.progressed(device, part)
     elif origin is Origin.REVERSAL:
         motors.turned_back(device, part)
     if origin in (Origin.ANSWER, Origin.PROGRESS, Origin.REVERSAL):
         return
     if origin is Origin.GROUP:
-        classification.note_group_effect(part)
+        reports.on_group_reading(traits.habits)
     if origin is Origin.GROUP and part.delivery is not None and part.delivery.attempts:
         return  # it is being put back, or has been given a newer value
-    reports.accept_change()
+    reports.on_foreign_change()
     is_free = device.safety.ruling is None and part.losses.reason is None
     if origin is Origin.GROUP:
         group_events.follow_group(device, part)
@@ -137,19 +132,19 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
 
 def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> None:
     """Restore a device that has lost its value. If it `is_free` and nothing is to be restored, accept the new one."""
-    is_owed = any(sibling.is_owed_its_value for sibling in device.parts.values())
-    if not part.traits.is_set_at_start and not is_owed:
+    is_after_hold = any(sibling.needs_restoring for sibling in device.parts.values())
+    if not part.traits.is_set_at_start and not is_after_hold:
         _end_retries(device)
     if is_free and part.has_delivered_step:
         request_slot.drop(part)
-    is_restoring = reconcile.restore(device, was_away=True) or is_owed
+    is_restoring = reconcile.restore(device, was_away=True) or is_after_hold
     if part.is_left_on:
         part.slots.remember(False)
         part.losses.lose_value(Loss.OUTAGE)
     elif is_free and not is_restoring and not part.traits.is_restored:
         if part.received.newest is None or part.received.newest.value == part.slots.last_value.value:
-            has_lost_power = device.now < part.reports.blackout_until or part.traits.forgets
-            part.losses.lose_command(part.ledger.record.dot or None, is_explained=has_lost_power)
+            has_lost_power = device.now < part.presence.blackout_until or part.traits.forgets
+            part.losses.lose_command(part.records.current.dot or None, is_explained=has_lost_power)
         request_slot.leave_at(part, part.reports.value)
 
 
@@ -186,22 +181,18 @@ def _confirm_late(device: DeviceState, part: PartState) -> None:
 
 def operated(device: DeviceState, part: PartState, asked: Any = None) -> None:
     """Note that a person has operated the device, even if it reports no change. `asked` is the value, if known."""
-    reports = part.reports
-    reports.accept_change()
-    reports.stop_expecting()
-    reports.end_blackout()
+    part.presence.end_blackout()
     for sibling in device.parts.values():
-        sibling.reports.end_travel()
-        sibling.reports.end_group_effect()
+        sibling.reports.on_operated(is_this_part=sibling is part)
     if device.safety.ruling is not None:
         if asked is not None:
             agreement.accept_wall_switch(device, part, asked)
-        device.safety.correct(part, reports.value)
+        device.safety.correct(part, part.reports.value)
         device.safety.turn_back()
         return
     _end_retries(device)
     device.errors.close(part, only=STOPPED)
-    if part.traits.turn is None and not part.is_leased and not part.traits.rules.is_action:
+    if part.traits.turn is None and not part.watchdog.is_leased and not part.traits.rules.is_action:
         manual.choose_at_device(device, part)
 
 
@@ -217,15 +208,12 @@ def _end_retries(device: DeviceState) -> None:
 
 def away(device: DeviceState, part: PartState, reason: str | None) -> None:
     """Note why the device is known to be out of reach; or, with None, that it is not."""
-    reports = part.reports
-    was_away = part.reports.away is not None
-    reports.note_absence(reason)
     if reason is not None:
-        reports.await_return()
+        part.presence.on_away(reason)
         device.errors.close(part, only="no_answer")
-    elif was_away:
+    elif part.presence.reach is Reach.AWAY:
         part.outages.note_return(device.now)
-        reports.begin_return(device.now + SETTLE_S)
+        part.presence.on_back(device.now)
         if (delivery := part.delivery) is not None and delivery.phase is Phase.DUE:
-            must_read = delivery.cause is Cause.COMMAND and part.traits.is_read and reports.is_unread
+            must_read = delivery.cause is Cause.COMMAND and part.traits.is_read and part.presence.is_unread
             delivery.make_due(device.now + (1.0 if must_read else 0.0))  # a report may show that a person was there

@@ -50,7 +50,7 @@ def abandon(part: PartState) -> None:
 
 def note_lost_command(device: DeviceState, part: PartState) -> None:
     """Record that an outage has cost the last command its effect, so that its rule can send it again."""
-    command = part.received.taken
+    command = part.watchdog.command
     rules = part.traits.rules
     if command is None or command.value == rules.fail_safe:
         return
@@ -60,14 +60,12 @@ def note_lost_command(device: DeviceState, part: PartState) -> None:
 
 
 def fall_back(part: PartState, reason: Reason) -> None:
-    """Fill the fail-safe slot. A wish, a hand hold or a value to restore applies again afterwards."""
+    """Fill the fail-safe slot, if the output has such a value."""
     rules = part.traits.rules
     slots = part.slots
     if rules.fail_safe is NOTHING:
         return
-    if not (slots.has_standing_request or rules.restore):
-        slots.withdraw()
-    slots.fall_back(rules.fail_safe, reason)
-    part.backing.abandon()
+    slots.fall_back(rules.fail_safe, reason, restores=rules.restore)
+    part.watchdog.abandon()
     if slots.is_locked:
         restore_after_hold(part)

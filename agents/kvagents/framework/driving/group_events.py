@@ -40,7 +40,7 @@ def sent_for_group(device: DeviceState, part: PartState, value: Any) -> None:
     habits = part.traits.habits
     is_single = part.traits.rules.is_action or habits.sends_once or habits.needs_cause(value)
     is_busy = part.delivery is not None or part.writing is not None or part.slots.is_locked
-    will_answer = habits.patience_s > 0 and part.reports.away is None
+    will_answer = habits.patience_s > 0 and part.presence.away is None
     if is_single or is_busy or not will_answer or part.has(value):
         return
     if part.slots.request is None:
@@ -62,10 +62,9 @@ def group_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
             part.note_last_value()
         effect = classification.effect_of(write, classification.implied_by(write, part), device.now)
         if groups.overrides_holds(write):
-            part.reports.expect_from_part(effect)
+            part.reports.on_part_write(effect)
         else:
-            part.reports.expect_from_group(effect)
-        part.reports.end_travel()
+            part.reports.on_group_write(effect)
 
 
 def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) -> None:
@@ -113,7 +112,8 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
     """Expect a write to a member to change the state of this group, and do not try to undo that."""
     power = write.traits.habits.power(write.delivery.value)
     for part in device.parts.values():
-        part.reports.expect_from_part(classification.effect_of(write, power if part is part.main else None, device.now))
+        effect = classification.effect_of(write, power if part is part.main else None, device.now)
+        part.reports.on_part_write(effect, stops_motor=False)
         if groups.is_against(write, part):
             groups.give_way(part, device.sender)
 
@@ -123,6 +123,6 @@ def follow_group(device: DeviceState, part: PartState) -> None:
     if device.choices.is_held:
         if not part.has(part.slots.own_value):
             part.losses.lose_value(Loss.GROUP)
-    elif device.safety.ruling is None and not part.slots.has_standing_request and not part.is_leased:
+    elif device.safety.ruling is None and not part.slots.has_standing_request and not part.watchdog.is_leased:
         request_slot.keep_reported_value(part)
         part.repeat.pause()

@@ -64,7 +64,7 @@ async def send_to_members(messages: Iterable[tuple[Driver, Any]]) -> None:
     failures = []
     for member, value in messages:
         try:
-            if member.part.reports.away is None:
+            if member.part.presence.away is None:
                 await member.send({member: value})
         except Failed as error:
             failures.append(Failed(error.code, error.message))  # a lost connection may be another binding's

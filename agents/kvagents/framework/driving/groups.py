@@ -77,13 +77,13 @@ def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> Non
         return
     if request.cause is Cause.WISH and request.command is not None and not is_choice:
         part.received.outdate(request.command)
-    if request.cause is not Cause.HAND_HOLD and not part.is_leased:
+    if request.cause is not Cause.HAND_HOLD and not part.watchdog.is_leased:
         part.slots.withdraw()
 
 
 def put_back(part: PartState) -> None:
     """Send a held member its value again."""
     if part.slots.safety is not None:
-        part.slots.safety.is_due = True
+        part.slots.safety.make_due()
     elif not part.slots.is_locked:
         part.losses.lose_value(Loss.GROUP)

@@ -10,15 +10,13 @@ start, the record names a command, but none arrives. So :func:`caught_up` gives 
 
 from __future__ import annotations
 
-import math
 from dataclasses import replace
-from typing import Final
 
 from kvagents.framework.driving import admission, fail_safe, manual, reconcile, request_slot
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
-from kvagents.framework.driving.parts import SETTLE_S, PartState, Traits, Write
+from kvagents.framework.driving.parts import PartState, Traits, Write
 from kvagents.framework.driving.records import recalled_part
 from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
@@ -27,9 +25,6 @@ from kvnode.core.path import Path
 from kvnode.model.causes import Reason
 from kvnode.model.holds import DEVICE, Decision
 from kvnode.model.outcomes import Outcome
-
-BOOT_S: Final = 300.0
-"""After a power cut, a device that cannot announce its return gets this long for its first report."""
 
 
 def start(
@@ -56,14 +51,11 @@ def start(
         device.parts[key] = part
     part.traits = traits
     part.binding.start(device.now)
-    part.outages.note_return(device.now)
-    reports = part.reports
-    reports.restart(may_be_outdated=may_be_outdated)
+    part.outages.on_start(device.now, was_down=was_down)
+    must_read = traits.is_read and part.reports.value is not None and not traits.is_set_at_start
+    part.presence.on_start(device.now, must_read=must_read, may_be_outdated=may_be_outdated)
     if was_down:
-        part.outages.note_power_cut()
-        reports.suspect_blackout(math.inf if traits.tells_absence else device.now + BOOT_S)
-    if traits.is_read and reports.value is not None and not traits.is_set_at_start:
-        reports.await_reading(device.now + SETTLE_S)
+        part.presence.on_power_cut(device.now, tells_absence=traits.tells_absence)
     _link_parts(device)
     return part
 
@@ -137,22 +129,22 @@ def _restore_choice(device: DeviceState, part: PartState) -> None:
     if device.choices.is_held and choice.via == traits.src:
         if traits.is_set_at_start:
             part.losses.lose_value(Loss.RESTART)
-    elif is_restored and part.received.taken is None and choice.since:
+    elif is_restored and part.watchdog.command is None and choice.since:
         request_slot.keep_for_restore(part)
         part.losses.lose_value(Loss.RESTART)
 
 
 def _end_missing_lease(device: DeviceState, part: PartState, *, is_first_start: bool) -> None:
     """Treat a command that has vanished while the binding was stopped as a lease that has ended."""
-    if is_first_start and part.ledger.earlier.time is not None:
+    if is_first_start and part.records.at_start.time is not None:
         fail_safe.abandon(part)
-    elif part.is_leased and part.received.taken is not None:
-        admission.end_lease(device, part, replace(part.received.taken, is_over=True))
+    elif part.watchdog.is_leased and part.watchdog.command is not None:
+        admission.end_lease(device, part, replace(part.watchdog.command, is_over=True))
 
 
 def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
     """Open the error of a door again, unless someone has moved it since it failed."""
-    last = part.ledger.record.last
+    last = part.records.current.last
     choice = device.choices.current
     if last is None or not part.traits.habits.is_door:
         return
@@ -164,7 +156,7 @@ def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
 def stop(device: DeviceState, part: PartState) -> None:
     """Note that the binding stops."""
     part.binding.stop()
-    part.reports.stop_reading()
+    part.presence.stop_waiting()
     device.sender.interrupt(part)
 
 

@@ -96,6 +96,6 @@ class DeviceMachine(DeviceState):
         for part in self.parts.values():
             if part.received.knows_holds:  # until then, the record must go on naming the hold that was in force
                 note_decision(part, self.choices.current, self.safety.ruling)
-            if part.ledger.record is not part.ledger.saved and part.ledger.record != part.ledger.saved:
-                effects.append(Save(part.traits.src, part.ledger.save()))
+            if part.records.current is not part.records.saved and part.records.current != part.records.saved:
+                effects.append(Save(part.traits.src, part.records.save()))
         return effects

@@ -10,7 +10,6 @@ thermostat's newest wish is granted.
 
 from __future__ import annotations
 
-import math
 from datetime import datetime
 
 from kvagents.framework.driving import fail_safe, request_slot, wishes
@@ -153,9 +152,6 @@ def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_
 
 def _make_hold(part: PartState, delivery: Delivery) -> None:
     """Turn the delivery of a person's command into that of a hand hold, which has no age unless it moves a door."""
-    delivery.become_hand_hold()
-    part.backing.stop_timer()
-    if not part.traits.habits.needs_cause(delivery.value):
-        delivery.extend(math.inf)
-    if part.delivery is None:
-        part.slots.admit(delivery.target)
+    delivery.become_hand_hold(is_ageless=not part.traits.habits.needs_cause(delivery.value))
+    part.slots.hold(delivery.target, is_delivering=part.delivery is not None)
+    part.watchdog.stop_timer()

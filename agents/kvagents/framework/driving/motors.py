@@ -15,6 +15,8 @@ from kvnode.model.outcomes import Outcome, Result
 def progressed(device: DeviceState, part: PartState) -> None:
     """Give more time to a value that comes closer. A motor whose arrival was announced early is awaited again."""
     travel = part.reports.travel
+    if travel is not None and device.now < travel.until:
+        travel.on_progress(part.reports.value, device.now)
     last = part.applied
     is_unfinished = travel is not None and travel.is_announced and part.delivery is None
     if is_unfinished and last is not None and last.target is part.slots.desired():
@@ -25,7 +27,7 @@ def progressed(device: DeviceState, part: PartState) -> None:
 
 
 def turned_back(device: DeviceState, part: PartState) -> None:
-    """Fail the delivery of a door that has turned back. Its way back is not a person's doing."""
+    """Fail the delivery of a door that has turned back."""
     reports = part.reports
     travel = part.reports.travel
     last = part.writing or part.applied
@@ -33,8 +35,7 @@ def turned_back(device: DeviceState, part: PartState) -> None:
     if last is not None:
         message = f"was set to {shown(last.value)} but turned back at {shown(travel.nearest)}"
         device.sender.go_on(part, last, Verdict(Step.ABORT, Result(Outcome.FAILED, message, reports.value)))
-    reports.end_travel()
-    reports.expect(100 if reports.value > travel.end else 0, device.now)
+    reports.on_reversal(travel.end, device.now)
 
 
 def overdue(device: DeviceState, part: PartState) -> None:

@@ -80,8 +80,7 @@ class Obedience:
         self._pending.note_reading(value, now)
         is_catching_up = self._overtakes and bool(pending)
         if is_catching_up and is_known and not self._part.traits.habits.has_motor:
-            reports = self._part.reports
-            reports.expect(reports.expected, since=self._written_at)
+            self._part.reports.on_overtaken(self._written_at)
 
     async def wait(self, answer: Any, read: Read, write_again: Read) -> Any:
         """Return the read-back by which to judge the last write, or None. `answer` is the first one.

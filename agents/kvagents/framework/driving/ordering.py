@@ -32,8 +32,8 @@ def may_write_at(part: PartState, delivery: Delivery) -> float:
             return math.inf
         if other.binding.phase is BindingPhase.STARTING:
             at = max(at, other.binding.started_at + SETTLE_S)
-    if delivery.attempts and part.reports.reads_until < math.inf:
-        return max(at, part.reports.reads_until)
+    if delivery.attempts and part.presence.reads_until < math.inf:
+        return max(at, part.presence.reads_until)
     return at
 
 

@@ -22,20 +22,20 @@ from kvnode.model.outcomes import Outcome
 def merge(device: DeviceState, part: PartState, record: Record) -> None:
     """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
     applied = part.applied
-    own_time = part.ledger.record.time
+    own_time = part.records.current.time
     has_repeated_old_wish = part.outages.was_down and applied is not None and predates_power_cut(part, applied)
     has_executed_later = own_time is not None and (record.time is None or own_time > record.time)
     is_newer = record.time is not None and record.time != own_time and not has_executed_later
     if is_newer and _may_have_been_received(part, record):
-        part.ledger.adopt(record)
+        part.records.adopt(record)
     other = record.decision
     if other is not None:
         attribution.merge(part, other)
     if other is None or (other.via is not None and other.safety is None):
         return
     is_moved_by_safety = other.safety is not None and not part.has(other.found)
-    if (part.reports.is_unread or is_moved_by_safety) and not has_executed_later:
-        part.reports.keep_elsewhere(other)
+    if not has_executed_later:
+        part.presence.on_other_record(other, is_moved_by_safety=is_moved_by_safety)
     gives_way = device.choices.gives_way(other, part, device.wall)
     if gives_way:
         _adopt_choice(device, part, other)

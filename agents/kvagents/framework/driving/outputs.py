@@ -366,12 +366,13 @@ class Outputs:
         before = self.absent.pop(entry, None)
         if reason is not None:
             self.absent[entry] = reason
-        if reason != before and entry in self.drivers:
-            self.drivers[entry].dispatch(DeviceMachine.away, reason)
+        if entry in self.drivers:
+            if reason != before:
+                self.drivers[entry].dispatch(DeviceMachine.away, reason)
         elif reason is not None and entry in self._driven:  # the device may be back before the binding has started
             _, _, machine = self._driven[entry]
             if entry in machine.parts:
-                machine.parts[entry].reports.note_absence(reason)
+                machine.parts[entry].presence.on_away(reason)
 
 
 def _record(value: dict[str, Any]) -> Record:

@@ -9,18 +9,20 @@ import math
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum, auto
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from kvagents.framework.driving.commands import Command, Record
-from kvagents.framework.driving.part.backing import Backing
 from kvagents.framework.driving.part.binding import Binding
 from kvagents.framework.driving.part.causes import Causes
-from kvagents.framework.driving.part.ledger import Ledger
 from kvagents.framework.driving.part.losses import Loss, Losses
 from kvagents.framework.driving.part.outages import Outages
+from kvagents.framework.driving.part.presence import SETTLE_S as SETTLE_S
+from kvagents.framework.driving.part.presence import Presence
 from kvagents.framework.driving.part.received import Received
+from kvagents.framework.driving.part.record_versions import RecordVersions
 from kvagents.framework.driving.part.repeat_timer import RepeatTimer
 from kvagents.framework.driving.part.reports import Reports
+from kvagents.framework.driving.part.watchdog import Watchdog
 from kvagents.framework.driving.target import Cause, Slots, Target
 from kvagents.framework.planning.habits import Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
@@ -30,13 +32,10 @@ from kvnode.model.causes import Attribution
 from kvnode.model.holds import MID_RUN, Decision
 from kvnode.model.outcomes import Last, Outcome, Result
 
-SETTLE_S: Final = 5.0
-"""For this long after a write or a return, a change at the device is not taken for a person's."""
-
 
 @dataclass(frozen=True, slots=True)
 class Traits:
-    """An output, as its agent describes it to ``drive``. One that `is_read` has readings."""
+    """An output, as its agent describes it to ``drive``. An output that `is_read` has readings."""
 
     src: Path
     rules: OutputRules
@@ -60,7 +59,7 @@ class Traits:
         return within_s is not None and (written is None or (wall - written).total_seconds() >= within_s)
 
     def must_not_repeat(self, value: Any) -> bool:
-        """Return True if a second write of this value could do harm: it is an action, or moves a door."""
+        """Return True if a second write of this value could do harm, as for an action or a door."""
         return self.rules.is_action or self.habits.moves_once(value)
 
     def is_ageless(self, value: Any) -> bool:
@@ -98,6 +97,7 @@ class Delivery:
     command: Command | None = None
     expires: float = math.inf
     phase: Phase = Phase.DUE
+    """Invariant: WRITING exactly while this is its part's `writing`."""
     due: float = -math.inf
     begun: float = math.inf
     attempts: int = 0
@@ -110,7 +110,7 @@ class Delivery:
     overtakes: Any = NOTHING
     """The value of an earlier delivery, which the device may yet report."""
     loss: Loss | None = None
-    """Why the device has lost the value, if this gives it back."""
+    """The reason why the device has lost the value, if the delivery restores the value."""
     keeps_on: bool = False
     """True for a controller's lease on a switch that is on. After an outage, the controller sees the reading first."""
 
@@ -124,7 +124,7 @@ class Delivery:
         self.has_reported = False
 
     def await_report(self, until: float) -> None:
-        """Enter the phase AWAITED, or stay in it for longer."""
+        """Enter the phase AWAITED, or stay there for longer."""
         self.phase = Phase.AWAITED
         self.due = until
 
@@ -151,14 +151,27 @@ class Delivery:
         """Note that the device has reported something."""
         self.has_reported = True
 
-    def serve(self, target: Target) -> None:
-        """Go on for a new target that has the same value."""
+    def serve(self, target: Target, command: Command | None) -> None:
+        """Go on for another target or command that has the same value."""
         self.target = target
+        self.command = command
 
-    def become_hand_hold(self) -> None:
-        """Go on for the hand hold that its command has asked for."""
+    def take_question(self) -> bool:
+        """Return True once if the device must be asked for its value before the next attempt."""
+        must_ask = self.must_ask
+        self.must_ask = False
+        return must_ask
+
+    def overtake(self, earlier: Delivery | None) -> None:
+        """Remember the value of an `earlier` delivery that has gone out, which the device may yet report."""
+        if earlier is not None and earlier.attempts and earlier.value != self.value:
+            self.overtakes = earlier.value
+
+    def become_hand_hold(self, *, is_ageless: bool) -> None:
+        """Go on for the hand hold that the command has asked for."""
         self.cause = Cause.HAND_HOLD
-        self.target.cause = Cause.HAND_HOLD
+        if is_ageless:
+            self.expires = math.inf
 
     def end_with_attempt(self, notice: Command, now: float) -> None:
         """Make the present attempt at a wish the last one. The `notice` of its end gets the outcome."""
@@ -169,7 +182,7 @@ class Delivery:
 
 @dataclass(eq=False, slots=True, kw_only=True)
 class PartState:
-    """The state of the output configured at `key`. It outlives a restart of its binding."""
+    """The state of the output configured at `key`. The state outlives a restart of its binding."""
 
     key: Path
     traits: Traits
@@ -178,12 +191,13 @@ class PartState:
     """The device's other parts. Outputs that listen to the same command path are twins, not parts."""
 
     # Each of these changes only through its own methods, except that ``safety`` fills its slot itself
-    ledger: Ledger
+    records: RecordVersions
     received: Received
-    backing: Backing
+    watchdog: Watchdog
     reports: Reports
     losses: Losses
     causes: Causes = field(default_factory=Causes)
+    presence: Presence = field(default_factory=Presence)
     slots: Slots = field(default_factory=Slots)
     binding: Binding = field(default_factory=Binding)
     outages: Outages = field(default_factory=Outages)
@@ -191,6 +205,7 @@ class PartState:
 
     # Only ``Sender`` changes these: the delivery that is pursued, the one being written, and the last one that went out
     delivery: Delivery | None = None
+    """Invariant: the delivery is for the part's target."""
     writing: Delivery | None = None
     applied: Delivery | None = None
     tried_at: float = -math.inf
@@ -198,31 +213,25 @@ class PartState:
     error: str | None = None
     """The code of the error that ``CommandErrors`` has open."""
     origins: list[Any] | None = None
-    """The binding's notes on how to undo the last commands. The machine only keeps them in the record."""
-
-    @property
-    def is_leased(self) -> bool:
-        """True if the last command is a lease that has not ended."""
-        taken = self.received.taken
-        return taken is not None and taken.lease_s is not None and not taken.is_over
+    """The binding's notes on how to undo the last commands. The machine only stores the notes."""
 
     @property
     def renewal_due(self) -> float:
         """The time at which ``renew_within`` strikes. A command that has not reached the device renews nothing."""
-        if self.backing.renew_by == math.inf or self.delivery is not None:
-            return self.backing.renew_by
-        result = self.result(self.received.taken)
+        if self.watchdog.renew_by == math.inf or self.delivery is not None:
+            return self.watchdog.renew_by
+        result = self.result(self.watchdog.command)
         has_failed = result is not None and result.outcome in (Outcome.FAILED, Outcome.EXPIRED)
-        return min(self.backing.renew_by, self.backing.unrenewed_by) if has_failed else self.backing.renew_by
+        return min(self.watchdog.renew_by, self.watchdog.unrenewed_by) if has_failed else self.watchdog.renew_by
 
     @property
     def is_left_on(self) -> bool:
-        """True if the relay of a door reports that it is on, although it was not meant to be."""
+        """True if the relay of a door reports "on", although nothing has asked for that."""
         return self.traits.habits.opens_a_way and self.reports.value is True and not self.slots.own_value
 
     @property
-    def is_owed_its_value(self) -> bool:
-        """True if a safety hold has ended, and the part has yet to be sent the value that it returns to."""
+    def needs_restoring(self) -> bool:
+        """True if a safety hold has ended, and the part has yet to be sent its own value."""
         delivery = self.delivery
         if delivery is None:
             return self.losses.reason is Loss.SAFETY_HOLD and not self.slots.is_locked
@@ -234,45 +243,40 @@ class PartState:
         request = self.slots.request
         if request is None or request.command is None or self.traits.is_restored:
             return False
-        is_delivered = self.delivery is None and self.ledger.record.dot == request.command.dot
+        is_delivered = self.delivery is None and self.records.current.dot == request.command.dot
         return is_delivered and MID_RUN in request.command.mark.after
 
     def result(self, command: Command | None) -> Result | None:
         """Return the recorded result of a command."""
-        last = self.ledger.record.last
+        last = self.records.current.last
         if last is None or command is None:
             return None
         is_its = last.dot == command.dot or (last.holder is not None and last.holder == command.holder)
         return last.result if is_its else None
 
     def answer(self, command: Command | None, result: Result) -> None:
-        """Record a result, unless a newer command has one. That would be pending for ever without it."""
+        """Record a result, unless a newer command has one. The newer command would be pending for ever."""
         if command is None:
             return
         holder = command.holder
         if holder is not None and (known := self.result(command)) is not None and known.outcome is result.outcome:
             return
-        last = self.ledger.record.last
+        last = self.records.current.last
         newest = self.received.newest
         is_newest_answered = last is not None and newest is not None and last.dot == newest.dot
         is_update = last is not None and last.dot == command.dot
         if is_update or not is_newest_answered:
-            self.ledger.note_result(Last(command.dot, result, holder))
+            self.records.note_result(Last(command.dot, result, holder))
 
     def overrule(self, command: Command | None, why: str) -> None:
         """Record that the device obeys another command."""
         self.answer(command, Result(Outcome.OVERRULED, why))
 
     def note_executed(self, command: Command | None) -> None:
-        """Keep a restart from executing a command again. Where that does no harm, renewals spare the disk."""
+        """Keep a restart from executing a command again. A setpoint with a turn is never found again."""
         rules = self.traits.rules
-        last = self.ledger.record.last
-        if command is None or self.traits.turn is not None:
-            return
-        is_harmless = rules.restore or rules.repeat_s is not None
-        is_renewal = last is not None and last.holder is not None and last.holder == command.holder
-        if not (is_harmless and is_renewal):
-            self.ledger.note_executed(command)
+        if command is not None and self.traits.turn is None:
+            self.records.note_executed(command, is_harmless_twice=rules.restore or rules.repeat_s is not None)
 
     def note_last_value(self) -> None:
         """Take the reported value as the one to go back to, if the part has never been given any."""
@@ -308,7 +312,7 @@ class PartState:
 
 
 class Rollback(NamedTuple):
-    """A delivery that has gone out, with what it has replaced. `choice` is the ID of the choice that it has made."""
+    """A delivery that has gone out, with the state from before. `choice` is the ID of the choice that it has made."""
 
     part: PartState
     delivery: Delivery

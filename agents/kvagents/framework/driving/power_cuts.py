@@ -21,7 +21,7 @@ MAX_RETURNS: Final = 3
 
 def may_write_at(part: PartState, delivery: Delivery) -> float:
     """Return the time from which no outage holds a delivery back."""
-    if delivery.keeps_on and part.reports.away is not None:
+    if delivery.keeps_on and part.presence.away is not None:
         return math.inf
     if part.outages.awaits_hosts and part.reports.value and predates_power_cut(part, delivery):
         return math.inf  # a device that is on may be held on
@@ -32,7 +32,7 @@ def may_write_at(part: PartState, delivery: Delivery) -> float:
 
 def keeps_on(part: PartState, target: Target) -> bool:
     """Return True for a controller's lease on a switch that is on."""
-    if target.cause is not Cause.COMMAND or not part.is_leased or target.command is None:
+    if target.cause is not Cause.COMMAND or not part.watchdog.is_leased or target.command is None:
         return False
     is_on = part.traits.is_read and part.reports.value is True
     return is_on and target.value is True and target.command.is_automatic
@@ -50,4 +50,4 @@ def predates_power_cut(part: PartState, delivery: Delivery) -> bool:
     wish = part.received.wish
     if wish is None or delivery.command is not wish:
         return False
-    return part.ledger.earlier.has_executed(wish) and part.traits.is_read
+    return part.records.at_start.has_executed(wish) and part.traits.is_read

@@ -29,11 +29,10 @@ def pursue_targets(device: DeviceState) -> None:
         slots = part.slots
         if slots.request is None and device.choices.current.hold is not None:
             manual.reinstate_hold(device, part)
-        if part.backing.is_abandoned and slots.request is None and slots.fail_safe is None:
+        if part.watchdog.is_abandoned and slots.request is None and slots.fail_safe is None:
             fail_safe.fall_back(part, Reason.WRITER_LOST)
         target = slots.desired()
-        if target is not None and target.is_due:
-            target.is_due = False
+        if target is not None and target.take():
             keeps_on = power_cuts.keeps_on(part, target)
             delivery = Delivery(target, target.value, target.cause, target.command, target.expires, keeps_on=keeps_on)
             device.sender.begin(part, delivery)
@@ -42,8 +41,8 @@ def pursue_targets(device: DeviceState) -> None:
             device.sender.cancel(part)
         if slots.is_locked and slots.request is not None and slots.request.is_due:
             agreement.accept(device, part, slots.request)
-        needs_restoring = part.losses.reason is not None and device.safety.ruling is None
-        if needs_restoring and part.binding.is_caught_up and target is not None:
+        has_lost_value = part.losses.reason is not None and device.safety.ruling is None
+        if has_lost_value and part.binding.is_caught_up and target is not None:
             _deliver_again(device, part, target)
         if part.delivery is not None and part.traits.habits.name == TILT:
             slats.postpone_tilt(part, part.delivery, device.now)
@@ -55,7 +54,7 @@ def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None
     if part.delivery is not None or part.traits.rules.is_action:
         return
     if target.cause is Cause.FAIL_SAFE:
-        part.backing.abandon()
+        part.watchdog.abandon()
         device.sender.begin(part, Delivery(target, target.value, Cause.FAIL_SAFE))
         return
     if target.value is None or part.traits.habits.needs_cause(target.value):
@@ -70,7 +69,7 @@ def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None
 
 def end_first_reading(device: DeviceState, part: PartState) -> None:
     """Stop waiting for the first reading, and start on the wishes that have waited."""
-    part.reports.stop_reading()
+    part.presence.stop_waiting()
     wishes.judge(device)
     pursue_targets(device)
 

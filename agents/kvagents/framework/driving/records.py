@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from kvagents.framework.driving.commands import Record
-from kvagents.framework.driving.part.backing import Backing
 from kvagents.framework.driving.part.causes import Causes
-from kvagents.framework.driving.part.ledger import Ledger
 from kvagents.framework.driving.part.losses import Loss, Losses
 from kvagents.framework.driving.part.received import Received
+from kvagents.framework.driving.part.record_versions import RecordVersions
 from kvagents.framework.driving.part.reports import Reports
+from kvagents.framework.driving.part.watchdog import Watchdog
 from kvagents.framework.driving.parts import PartState, Phase, Traits
 from kvagents.framework.driving.safety import value_after_hold
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
@@ -23,9 +23,9 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     part = PartState(
         key=key,
         traits=traits,
-        ledger=Ledger(earlier=record, record=record, saved=record),
+        records=RecordVersions(at_start=record, current=record, saved=record),
         received=Received(outdated=saved.outdated),
-        backing=Backing(may_hold_lease=record.time is not None),
+        watchdog=Watchdog(may_hold_lease=record.time is not None),
         reports=Reports(value=saved.found, sent=saved.sent, expected=saved.sent),
         losses=Losses(command=saved.lost, is_unexplained=saved.unexplained),
         causes=Causes(Attribution.recorded_in(saved)),
@@ -42,28 +42,30 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
     traits = part.traits
     delivery = part.delivery
     if traits.rules.is_action:
-        if part.ledger.record.decision is not None:
-            part.ledger.note_decision(None)
+        if part.records.current.decision is not None:
+            part.records.note_decision(None)
         return
     safety = ruling if part.slots.safety is None else part.slots.safety.hold
     is_busy = delivery is not None and delivery.command is not None and delivery.has_missed
-    is_safety_due = part.is_owed_its_value if safety is None else _waits_to_move_door(part)
+    is_safety_due = part.needs_restoring if safety is None else _waits_to_move_door(part)
     last_value = part.slots.last_value.value
     sent = part.reports.sent
     reported = part.reports.value
-    if traits.turn is not None or (choice.hold is None and part.is_leased):
+    if traits.turn is not None or (choice.hold is None and part.watchdog.is_leased):
         last_value = None  # a control loop must not wear out the disk
         sent = None
         reported = None
-    elif delivery is not None and delivery.phase is Phase.AWAITED and part.ledger.saved.decision is not None:
-        reported = part.ledger.saved.decision.found  # nor must a moving blind
-    lost = part.losses.command if part.losses.command == part.ledger.record.dot else None
+    elif delivery is not None and delivery.phase is Phase.AWAITED and part.records.saved.decision is not None:
+        reported = part.records.saved.decision.found  # nor must a moving blind
+    lost = part.losses.command if part.losses.command == part.records.current.dot else None
     outdated = part.received.outdated
-    afterwards = None if ruling is None or part.is_leased or traits.turn else value_after_hold(part, ruling, choice)
+    afterwards = (
+        None if ruling is None or part.watchdog.is_leased or traits.turn else value_after_hold(part, ruling, choice)
+    )
     cause = part.causes.current
     values = last_value, sent, reported, afterwards
     facts = choice, safety, is_safety_due, is_busy, outdated, values, lost, part.origins, cause
-    if facts == part.ledger.noted:
+    if facts == part.records.noted:
         return
     via = choice.via if safety is None else safety.src
     decision = Decision(
@@ -89,7 +91,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         afterwards=afterwards,
         cause=None if cause is None else cause.entry(),
     )
-    part.ledger.note_decision(decision, facts)
+    part.records.note_decision(decision, facts)
 
 
 def _waits_to_move_door(part: PartState) -> bool:

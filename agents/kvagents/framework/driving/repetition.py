@@ -6,8 +6,6 @@ needs its value at intervals would fall back to its default.
 
 from __future__ import annotations
 
-import math
-
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
@@ -27,7 +25,7 @@ def repeat(device: DeviceState, part: PartState) -> None:
         if part.slots.has_standing_request and part.delivery is None:
             device.sender.begin(part, Delivery(target, target.value, Cause.RESTORE))
         else:
-            part.repeat.schedule(device.now + (part.traits.rules.repeat_s or math.inf))
+            part.repeat.restart(device.now, part.traits.rules.repeat_s)
     elif part.delivery is last:
         last.make_due(device.now)
     elif part.delivery is None and (last.cause is Cause.SAFETY) == part.slots.is_locked:
@@ -52,8 +50,8 @@ def resume_repeat(device: DeviceState, part: PartState) -> None:
 def _earlier_target(device: DeviceState, part: PartState) -> Target | None:
     """Return what the output had last. A command does not return after the fail-safe value, or after its lease."""
     command = part.received.newest
-    decision = part.ledger.earlier.decision
-    if command is None or command.is_over or part.ledger.earlier.time is None:
+    decision = part.records.at_start.decision
+    if command is None or command.is_over or part.records.at_start.time is None:
         return None
     choice = device.choices.current
     if choice.by == DEVICE and choice.since is not None and choice.since > command.written:

@@ -15,27 +15,22 @@ from kvagents.framework.driving.target import Target
 
 
 def fill(device: DeviceState, part: PartState, target: Target) -> None:
-    """Fill the slot for requests. One that is due ends the fail-safe value, but waits for a hold against it."""
+    """Fill the slot for requests. A request against a safety hold waits until the hold has ended."""
     part.slots.admit(target)
-    if not target.is_due:
-        return
-    part.slots.end_fail_safe()
-    if part.slots.is_locked and not device.safety.agrees(part, target.value):
-        target.is_due = False
+    if target.is_due and part.slots.is_locked and not device.safety.agrees(part, target.value):
+        target.take()
         device.safety.defer(part, target.command)
 
 
 def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
-    """Put a wish or a hand hold in force. It is also due if the device was given another value last."""
-    if part.is_leased:
-        part.backing.abandon()
-        part.received.forget_lease()
-    part.backing.begin_standing()
+    """Put a wish or a hand hold in force. The request is also due if the device was given another value last."""
+    part.watchdog.on_standing_request()
     may_join_delivery = not target.is_due and not part.slots.is_locked
     if not part.traits.habits.needs_cause(target.value):
-        target.is_due |= part.delivery is not None or part.reports.sent != target.value
+        if part.delivery is not None or part.reports.sent != target.value:
+            target.make_due()
     elif may_join_delivery and part.delivery and part.delivery.value == target.value:
-        part.delivery.serve(target)  # the door is on its way there
+        part.delivery.serve(target, part.delivery.command)  # the door is on its way there
     fill(device, part, target)
 
 
@@ -46,7 +41,7 @@ def end_standing(device: DeviceState, part: PartState) -> None:
             for sibling in device.parts.values():  # it never got the value
                 sibling.forget_unsent_value()
         part.slots.withdraw()
-        part.backing.end_standing(renewal_deadline(device, part))
+        part.watchdog.on_standing_end(renewal_deadline(device, part))
         device.sender.give_up(part)
 
 
@@ -93,11 +88,11 @@ def set_last_value(part: PartState, value: Any) -> None:
 def replace_own_value(part: PartState, value: Any) -> None:
     """Make a value that came past the agent, and agrees with a safety hold, the one that applies after the hold."""
     set_last_value(part, value)
-    if not part.is_leased:
+    if not part.watchdog.is_leased:
         part.slots.keep(value)
 
 
 def leave_at(part: PartState, value: Any) -> None:
-    """Accept a value that no writer backs."""
+    """Accept a value that no writer has asked for."""
     part.slots.remember(value)
     drop(part)

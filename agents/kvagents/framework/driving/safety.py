@@ -72,13 +72,13 @@ class Safety:
         return any(_power_of(other, hold.value) is power for other, hold in self._held.items())
 
     def _set_aside(self, part: PartState, delivery: Delivery) -> None:
-        """End a delivery at a safety hold. Anything that its writer still backs applies afterwards."""
+        """End a delivery at a safety hold. A request that its writer still wants applies afterwards."""
         assert self.ruling is not None
         is_request = delivery.target is part.slots.request and delivery.cause is not Cause.RESTORE
         if is_request and self.agrees(part, delivery.value):
             self._sender.cancel(part)
-            delivery.target.is_due = True  # so that ``agreement`` accepts it
-        elif delivery.cause is Cause.COMMAND and not part.is_leased and part.traits.turn is None:
+            delivery.target.make_due()  # so that ``agreement`` accepts it
+        elif delivery.cause is Cause.COMMAND and not part.watchdog.is_leased and part.traits.turn is None:
             part.overrule(delivery.command, self.ruling.refusal)
             self._sender.give_up(part)
         else:
@@ -127,7 +127,7 @@ class Safety:
                 self.insist(part, target)
             elif part is moved and part.delivery is None and habits.is_close(target.value, before):
                 if habits.is_door:
-                    target.is_due = True
+                    target.make_due()
                 else:
                     self._errors.report_defiance(part, target.value)
             else:
@@ -138,7 +138,7 @@ class Safety:
         target = part.slots.safety
         habits = part.traits.habits
         position = part.reports.value
-        if target is None or not habits.is_door or part.reports.is_unread:
+        if target is None or not habits.is_door or part.presence.is_unread:
             return
         is_pursued = target.is_due or part.delivery is not None or part.applied is not None
         is_near = is_number(position) and is_number(target.value) and habits.is_near(target.value, position)
@@ -182,7 +182,7 @@ def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
 
 def _is_due(part: PartState, hold: SafetyHold) -> bool:
     """Return False if an earlier run has moved a door for this hold, or if its cause may be too old to move one."""
-    earlier = part.ledger.record.decision
+    earlier = part.records.current.decision
     habits = part.traits.habits
     if earlier is None or earlier.safety != hold.holder or part.binding.was_ever_caught_up:
         return True

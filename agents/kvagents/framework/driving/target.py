@@ -36,18 +36,28 @@ STANDING: Final = (Cause.HAND_HOLD, Cause.WISH)
 
 @dataclass(eq=False, slots=True)
 class Target:
-    """The content of a slot. `command` gets the outcome. It `is_due` until its delivery has begun."""
+    """The content of a slot. `command` gets the outcome. A target `is_due` until its delivery has begun."""
 
     value: Any
     cause: Cause
     command: Command | None = None
     is_due: bool = True
     expires: float = math.inf
-    """The last moment at which it may be written."""
+    """The last moment at which the value may be written."""
     lease_ends: float = math.inf
     hold: SafetyHold | None = None
     reason: Reason | None = None
     """What has put a fail-safe value or a waiting wish in force."""
+
+    def take(self) -> bool:
+        """Return True once each time that the target has become due."""
+        was_due = self.is_due
+        self.is_due = False
+        return was_due
+
+    def make_due(self) -> None:
+        """Have the value delivered once more."""
+        self.is_due = True
 
 
 @dataclass(eq=False, slots=True)
@@ -55,16 +65,18 @@ class Slots:
     """The values that compete for one part."""
 
     is_locked: bool = False
-    """True while a safety hold rules the device, whether at this part or at another."""
+    """True while a safety hold rules the device, at any part. Invariant: a locked part is sent nothing else."""
     safety: Target | None = None
+    """Invariant: filled only while the part is locked."""
     fail_safe: Target | None = None
+    """Invariant: filled only for an output with ``fail_safe``."""
     request: Target | None = None
-    """The hand hold, command or wish that was admitted last, for as long as its writer backs it."""
+    """The hand hold, command or wish that was admitted last. Invariant: a hand hold is here only while it lasts."""
     last_value: Target = field(default_factory=lambda: Target(None, Cause.RESTORE, is_due=False))
-    """The value to go back to if nobody backs any. It is None while that is unknown."""
+    """The value to go back to without a request. The value is None while it is unknown."""
 
     def desired(self) -> Target | None:
-        """Return what the part should have now. None means that it is to be left alone."""
+        """Return the part's target, or None to leave the part alone. Invariant: none is due after an event."""
         if self.is_locked:
             return self.safety
         return self.fail_safe or self.request or self.last_value
@@ -80,8 +92,23 @@ class Slots:
         return (self.request or self.last_value).value
 
     def admit(self, request: Target) -> None:
-        """Replace the request."""
+        """Replace the request. A request that is due ends the fail-safe value."""
         self.request = request
+        if request.is_due:
+            self.fail_safe = None
+
+    def hold(self, target: Target, *, is_delivering: bool) -> None:
+        """Turn a person's command into a hand hold, and admit the hold unless another value is being delivered."""
+        target.cause = Cause.HAND_HOLD
+        if not is_delivering:
+            self.request = target
+
+    def end_wish(self) -> bool:
+        """Keep a wish's value only as one that the device has had. Return False if no wish is in force."""
+        if self.request is None or self.request.cause is not Cause.WISH:
+            return False
+        self.request.cause = Cause.RESTORE
+        return True
 
     def keep(self, value: Any) -> None:
         """Request a value that the device has already, so that it is sent only if the device loses it."""
@@ -95,8 +122,10 @@ class Slots:
         """Set the value to go back to."""
         self.last_value.value = value
 
-    def fall_back(self, value: Any, reason: Reason) -> None:
-        """Put the fail-safe value in force."""
+    def fall_back(self, value: Any, reason: Reason, *, restores: bool) -> None:
+        """Put the fail-safe value in force. A wish, a hand hold or a value to restore applies again afterwards."""
+        if not (self.has_standing_request or restores):
+            self.request = None
         self.fail_safe = Target(value, Cause.FAIL_SAFE, reason=reason)
 
     def end_fail_safe(self) -> None:

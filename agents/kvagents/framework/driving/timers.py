@@ -18,38 +18,30 @@ from kvnode.model.causes import Reason
 def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     """Do what is due, and return the next task for the part's driver, if there is one."""
     now = device.now
-    reports = part.reports
+    presence = part.presence
     if device.choices.current.hold is not None and device.choices.is_count_due(now, device.wall):
         manual.count_hold(device)
         reconcile.pursue_targets(device)
-    if now >= reports.reads_until:
+    if now >= presence.reads_until:
         reconcile.end_first_reading(device, part)
-    if now >= reports.returns_until:
-        _end_return(device, part)
+    if now >= presence.returns_until and presence.end_return(now):
+        reconcile.restore(device, was_away=True)
     if part.delivery is not None:
         device.sender.check_timers(part)
     if part.binding.disconnected_since is not None and now >= fail_safe.disconnect_deadline(part):
-        if part.received.taken is not None and part.received.taken.value == part.slots.last_value.value:
+        if part.watchdog.command is not None and part.watchdog.command.value == part.slots.last_value.value:
             fail_safe.note_lost_command(device, part)
         fail_safe.fall_back(part, Reason.NODE_LOST)
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         part.slots.end_fail_safe()
         part.losses.lose_value(Loss.FAIL_SAFE)
     if now >= part.renewal_due and not device.choices.is_held:
-        part.backing.stop_timer()
+        part.watchdog.stop_timer()
         fail_safe.abandon(part)
     reconcile.pursue_targets(device)
     if now >= part.repeat.due:
         repetition.repeat(device, part)
     return device.sender.next(part)
-
-
-def _end_return(device: DeviceState, part: PartState) -> None:
-    """Stop waiting for the report of a device that has returned. If it is silent, assume that it lost its value."""
-    reports = part.reports
-    if reports.is_unread or device.now < reports.blackout_until:
-        reconcile.restore(device, was_away=True)
-    reports.end_return()
 
 
 def deadline(device: DeviceState, part: PartState) -> float:
@@ -59,8 +51,8 @@ def deadline(device: DeviceState, part: PartState) -> float:
     return min(
         device.choices.hold_due,
         part.repeat.due,
-        part.reports.reads_until,
-        part.reports.returns_until,
+        part.presence.reads_until,
+        part.presence.returns_until,
         part.renewal_due if device.choices.current.hold is None else math.inf,
         math.inf if part.binding.disconnected_since is None else fail_safe.disconnect_deadline(part),
         math.inf if part.delivery is None else device.sender.deadline(part, part.delivery),

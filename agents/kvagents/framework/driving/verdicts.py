@@ -106,7 +106,7 @@ def of_refusal(part: PartState, delivery: Delivery, error: Failed, now: float) -
     is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
     return Refusal(
         result=Result(Outcome.FAILED, error.message, is_unsent=is_unsent),
-        needs_error=part.reports.away is None and not is_excused,
+        needs_error=part.presence.away is None and not is_excused,
         may_have_acted=habits.moves_once(delivery.value) and error.code not in NOT_SENT,
         is_final=is_overtaken or error.code in BAD_VALUES or fails_for_good(part, delivery),
         is_unreached=error.code in _UNREACHED,
@@ -170,7 +170,7 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
         is_stuck = reported == before and part.error == "read_back"  # so this is not a limit
         start = wanted if is_stuck else before
         is_adjusted = is_rounded_or_limited(before=start, wanted=wanted, reported=reported)
-    elif part.is_leased or part.traits.turn is not None or not is_number(before):
+    elif part.watchdog.is_leased or part.traits.turn is not None or not is_number(before):
         is_adjusted = True  # the limits of a charger or an inverter change all the time
     else:
         has_gone_the_wrong_way = (wanted - before) * (reported - before) < 0

@@ -38,31 +38,23 @@ AT_THE_DEVICE: Final = "it was changed at the device"
 
 def take(device: DeviceState, part: PartState, wish: Command) -> None:
     """Note a wish, and grant it unless it is overruled."""
-    if part.received.wish is None or part.received.wish.dot != wish.dot:
-        part.outages.note_new_wish()
-        if device.wall - wish.written > LATE:
-            part.outages.note_return(device.now)
-    part.received.take_wish(wish)
-    if part.received.outdated != wish.dot:
-        if contest(part, wish, device.sender):
-            part.received.forget_outdated()
-        else:
-            part.received.outdate(wish)
+    if part.received.on_wish(wish):
+        part.outages.on_new_wish(device.now, is_late=device.wall - wish.written > LATE)
+    if part.received.outdated != wish.dot and not contest(part, wish, device.sender):
+        part.received.outdate(wish)
     judge(device)
 
 
 def end(device: DeviceState, part: PartState, notice: Command) -> None:
-    """Stop pursuing a wish that no rule backs any more. The `notice` takes over its outcome."""
+    """Stop pursuing a wish that no rule wants any more. The `notice` takes over its outcome."""
     slots = part.slots
     delivery = part.delivery
-    last = part.ledger.record.last
+    last = part.records.current.last
     was_sent = part.reports.sent == notice.value
-    part.received.end_wish()
     part.note_executed(notice)
     if part.result(notice) is None:
         part.answer(notice, last.result if last and was_sent else Result(Outcome.EXPIRED, "its rule has ended"))
-    if slots.request is not None and slots.request.cause is Cause.WISH:
-        slots.request.cause = Cause.RESTORE
+    if slots.end_wish():
         if delivery is not None and delivery.target is slots.request and delivery.phase is not Phase.DUE:
             delivery.end_with_attempt(notice, device.now)
         elif delivery is not None or slots.fail_safe is not None or part.losses.reason is not None:
@@ -76,7 +68,7 @@ def end(device: DeviceState, part: PartState, notice: Command) -> None:
 
 def judge(device: DeviceState, reason: Reason | None = None) -> None:
     """Give the slot to each wish that nobody has overruled. `reason` says what has cleared its way, if anything."""
-    is_reading = any(part.reports.reads_until < math.inf for part in device.parts.values())
+    is_reading = any(part.presence.reads_until < math.inf for part in device.parts.values())
     for part in device.parts.values():
         wish = part.received.valid_wish
         request = part.slots.request
@@ -94,7 +86,8 @@ def judge(device: DeviceState, reason: Reason | None = None) -> None:
             part.overrule(wish, device.safety.ruling.refusal)
         elif is_reading:
             if _is_urgent(device, part, wish):
-                _shorten_reading(device)
+                for sibling in device.parts.values():
+                    sibling.presence.shorten_wait(sibling.binding.started_at + BRIEF_READ_S)
         elif not has_the_slot and not _is_lost_step(part, wish):
             _grant(device, part, wish, reason)
 
@@ -111,20 +104,15 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
     return {part.traits.habits.power(wish.value), main.traits.habits.power(main.reports.value)} == {True, False}
 
 
-def _shorten_reading(device: DeviceState) -> None:
-    for part in device.parts.values():
-        if part.reports.reads_until < math.inf and part.binding.is_running:
-            part.reports.await_reading(part.binding.started_at + BRIEF_READ_S)
-
-
 def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason | None) -> None:
     """Put a wish in the request slot. That ends the choice, and requests of other parts that contradict it."""
-    target = Target(wish.value, Cause.WISH, wish, is_due=not _was_delivered(part, wish), reason=reason)
+    is_due = not _was_delivered(part, wish)
+    expires = math.inf
     if not part.traits.habits.needs_cause(wish.value):
-        target.is_due |= part.traits.is_set_at_start and not part.binding.is_caught_up
-    elif target.is_due:
+        is_due |= part.traits.is_set_at_start and not part.binding.is_caught_up
+    elif is_due:
         age_s = abs((device.wall - wish.written).total_seconds())
-        target.expires = device.now + part.traits.rules.command_age_s - age_s
+        expires = device.now + part.traits.rules.command_age_s - age_s
         known = part.result(wish)
         if known is not None and known.outcome is Outcome.OVERRULED:
             return
@@ -140,7 +128,7 @@ def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason |
             other.losses.take_reason()
             if other.delivery is not None and other.delivery.cause is Cause.RESTORE:
                 device.sender.give_up(other)
-    request_slot.fill_standing(device, part, target)
+    request_slot.fill_standing(device, part, Target(wish.value, Cause.WISH, wish, is_due, expires, reason=reason))
 
 
 def _was_delivered(part: PartState, wish: Command) -> bool:
@@ -149,7 +137,7 @@ def _was_delivered(part: PartState, wish: Command) -> bool:
     habits = part.traits.habits
     is_single = habits.sends_once or habits.needs_cause(wish.value)
     was_overruled = known is not None and known.outcome is Outcome.OVERRULED
-    if is_single and part.ledger.record.dot == wish.dot and not was_overruled:
+    if is_single and part.records.current.dot == wish.dot and not was_overruled:
         if known is None:
             part.answer(wish, SENT)
         return True

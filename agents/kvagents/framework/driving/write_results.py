@@ -60,7 +60,7 @@ def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> Non
     if delivery.cause is Cause.SAFETY or was_overtaken:
         return
     if delivery is part.delivery:
-        part.backing.settle()
+        part.watchdog.settle()
     manual.replace_by_command(device, part, delivery)
     is_temporary = delivery.cause is Cause.FAIL_SAFE and (device.choices.is_held or part.traits.rules.restore)
     if not is_temporary:
@@ -84,7 +84,7 @@ def roll_back_if_failed(device: DeviceState, rollback: Rollback) -> None:
         return
     for part, value in rollback.last_values.items():
         part.slots.remember(value)
-    rollback.part.reports.note_ignored()
+    rollback.part.reports.on_ignored()
     if device.choices.current.choice == rollback.choice:
         device.choices.reinstate(rollback.decision, rollback.counted_at)
     wishes.judge(device)

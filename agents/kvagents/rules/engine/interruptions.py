@@ -201,7 +201,7 @@ class Interruptions:
         self._steps.save_progress(running, now)
 
     def _must_wait(self, running: Running, now: datetime) -> bool:
-        if running.paused_until(now) or running.run.awaits_time_server:
+        if running.paused_until(now) or running.run.awaits_clock:
             return True
         return running.status.is_in_doubt and not (running.state.active and running.rule.keeps_when_stale)
 

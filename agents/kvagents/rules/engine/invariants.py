@@ -52,11 +52,11 @@ def _of_run(running: Running, now: datetime) -> Iterator[tuple[str, object]]:
 
 def _of_outputs(running: Running) -> Iterator[tuple[str, object]]:
     state = running.state
+    dropped = [setting.is_dropped for setting in state.footprint.values()]
     outputs = {write.path for write in running.rule.writes}
     yield "the rule's text sets each output that has a bid", state.wants.keys() <= outputs
     yield "the rule's text sets each output that has a debt", state.debts.keys() <= outputs
-    if state.footprint:
-        yield "only a rule in force has a footprint", running.is_in_force
+    yield "a dropped setting gets its end within one step", not any(dropped)
     for want in state.wants.values():
         if want.postponed is not None:
             yield "a waiting value is not postponed", not want.is_waiting

@@ -145,7 +145,7 @@ class Steps:
         run = running.run
         self._questions.receive(running)
         while run.steps and run.step_at is not None:
-            if run.step_at > now or run.awaits_time_server:
+            if run.step_at > now or run.awaits_clock:
                 late_by = self._reached_ago(running, run.steps[0], run.step_at, now)
                 if late_by is None:
                     return

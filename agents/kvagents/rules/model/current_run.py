@@ -50,7 +50,7 @@ class CurrentRun:
     """The remaining steps."""
     step_at: datetime | None = None
     """The time of the next step. Invariant: set exactly if steps remain."""
-    awaits_time_server: bool = False
+    awaits_clock: bool = False
     """True if `step_at` is from before a boot, and may have passed long ago."""
     given: Mapping[str, Any] = field(default_factory=dict)
     """The run's variables, such as ``value``. Invariant: they have a question only while steps remain."""
@@ -104,7 +104,7 @@ class CurrentRun:
         self.clause = progress.did
         self.done_elsewhere = frozenset()
         self.step_at = min(progress.due, now + timedelta(seconds=self.steps[0].wait_s))
-        self.awaits_time_server = awaits_time_server and not undo_values
+        self.awaits_clock = awaits_time_server and not undo_values
         self.replaced_values = {
             write.path: undo_values[write.command] for write in self._rule.writes if write.command in undo_values
         }
@@ -113,7 +113,7 @@ class CurrentRun:
         self.steps = deque(steps)
         self.given = given
         self.is_delayed = False
-        self.awaits_time_server = False
+        self.awaits_clock = False
 
     def continue_as_do(self, due: datetime) -> None:
         """Make the steps that a partial run has left the rest of an ordinary ``do``. The next step is `due` then."""
@@ -146,7 +146,7 @@ class CurrentRun:
     def end_wait(self, late_by: timedelta, now: datetime) -> None:
         """Make the next step due, because its ``until`` was reached `late_by` ago."""
         self.step_at = now
-        self.awaits_time_server = False
+        self.awaits_clock = False
         self.late_by = late_by
 
     def take_step(self) -> Step:
@@ -230,7 +230,7 @@ class CurrentRun:
 
     def on_clock_trusted(self) -> None:
         """Let the next step come at its time."""
-        self.awaits_time_server = False
+        self.awaits_clock = False
 
     def merge(self, other: State, question: Path | None) -> bool:
         """Also accept an answer to the `other` host's `question`. Return True if only that host has run.

@@ -190,7 +190,7 @@ class Running:
 
     def due(self) -> datetime | None:
         """Return when the rule must be evaluated next, unless an input changes first."""
-        step_at = None if self.run.awaits_time_server else self.run.step_at
+        step_at = None if self.run.awaits_clock else self.run.step_at
         return min(filter(None, (self._wake_at, step_at)), default=None)
 
     @property

@@ -379,7 +379,7 @@ class State:
     footprint: dict[Path, Setting] = field(
         default_factory=dict, metadata=stored("footprint", _SETTINGS, _times_of_each)
     )
-    """``footprints``: the outputs that the rule answers for. Invariant: empty unless the rule is in force."""
+    """``footprints``: the outputs that the rule answers for. Invariant: none is still `dropped` after a step."""
     fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None))
     """``carrying``: the fingerprint of the text that this state belongs to."""
     repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition))

@@ -1,5 +1,5 @@
 """The pieces of an output's state, which ``parts.PartState`` puts together. Pure.
 
-Any module may read a piece, but only its own methods assign to its fields. So each file here shows all of its
-transitions. Times are monotonic seconds.
+A piece takes events, and decides what they mean for its fields. Any module may read the fields, but no other module
+changes them. ``invariants`` checks the invariants that stand beside the fields. Times are monotonic seconds.
 """

@@ -8,7 +8,7 @@ from enum import Enum, auto
 
 
 class BindingPhase(Enum):
-    """The state of a binding. It goes through these in order, and can stop at any time."""
+    """The state of a binding. A binding goes through these in order, and can stop at any time."""
 
     STOPPED = auto()
     STARTING = auto()

@@ -13,7 +13,7 @@ class Loss(Enum):
     FAIL_SAFE = auto()
     OUTAGE = auto()
     RESTART = auto()
-    """Its agent or its binding has restarted."""
+    """The agent or the binding has restarted."""
     GROUP = auto()
     OLD_WISH = auto()
     """A host that started alone has repeated a wish which another host had replaced."""
@@ -24,11 +24,11 @@ class Losses:
     """The losses of a part that are not made good yet."""
 
     reason: Loss | None = None
-    """Why the device has lost its value. It stays set until the value is sent again."""
+    """The reason why the device has lost its value, until the value is sent again."""
     command: str | None = None
     """The ID of a command or a step whose value the device has lost. Only its writer knows if it is still wanted."""
     is_unexplained: bool = False
-    """True if that may be a person's doing as well as a loss of power."""
+    """True if that loss may be a person's doing as well as a loss of power."""
 
     def lose_value(self, reason: Loss) -> None:
         """Have the desired value delivered again."""
@@ -41,7 +41,7 @@ class Losses:
         return reason
 
     def lose_command(self, command: str | None, *, is_explained: bool) -> None:
-        """Note the ID of a command whose value the device has lost. The first loss of it counts."""
+        """Note the ID of a command whose value the device has lost. Only the first loss counts."""
         if command != self.command:
             self.command = command
             self.is_unexplained = not is_explained

@@ -18,9 +18,16 @@ class Outages:
     returns: int = 0
     """The number of outages that have ended under the newest wish."""
 
-    def note_power_cut(self) -> None:
-        """Note that the house may have lost its power."""
-        self.was_down = True
+    def on_start(self, now: float, *, was_down: bool) -> None:
+        """Count the start of a binding as a return. The house `was_down` if it may have lost its power."""
+        self.was_down |= was_down
+        self.note_return(now)
+
+    def on_new_wish(self, now: float, *, is_late: bool) -> None:
+        """Count the returns afresh. A wish that `is_late` has waited for a link, which has just returned."""
+        self.returns = 0
+        if is_late:
+            self.note_return(now)
 
     def note_return(self, now: float) -> None:
         """Note the end of an outage of the device, of its binding, or of the link to the rules."""
@@ -36,7 +43,3 @@ class Outages:
     def note_write(self) -> None:
         """Stop waiting for other hosts, whose records are now older than ours."""
         self.awaits_hosts = False
-
-    def note_new_wish(self) -> None:
-        """Count the returns afresh."""
-        self.returns = 0

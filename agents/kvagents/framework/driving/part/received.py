@@ -5,17 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kvagents.framework.driving.commands import Command
-from kvnode.model.holds import SafetyHold
+from kvnode.model.holds import ENDED, SafetyHold
 
 
 @dataclass(eq=False, slots=True)
 class Received:
-    """The newest input of each sort, whether or not it is in force."""
+    """The newest input of each sort, in force or not."""
 
     newest: Command | None = None
     """The newest write to the command path."""
-    taken: Command | None = None
-    """The newest one that counted as an ordinary command."""
     wish: Command | None = None
     outdated: str | None = None
     """The ID of a wish that must not be carried out any more."""
@@ -29,33 +27,23 @@ class Received:
         wish = self.wish
         return wish if wish is not None and wish is self.newest and wish.dot != self.outdated else None
 
-    def note_write(self, command: Command) -> None:
-        """Note a write, before it is judged."""
+    def on_write(self, command: Command) -> None:
+        """Take a write, before it is judged. A rule's notice that its wish has ended removes the wish."""
         self.newest = command
+        if ENDED in command.mark.after:
+            self.wish = None
 
-    def take(self, command: Command) -> None:
-        """Count a write as an ordinary command, or as the end of its lease."""
-        self.taken = command
-
-    def forget_lease(self) -> None:
-        """Forget a lease that a wish or a hand hold has replaced."""
-        self.taken = None
-
-    def take_wish(self, wish: Command) -> None:
-        """Replace the wish."""
+    def on_wish(self, wish: Command) -> bool:
+        """Replace the wish, and return True if this one is new. An outdated wish stays outdated if it comes again."""
+        is_new = self.wish is None or self.wish.dot != wish.dot
         self.wish = wish
-
-    def end_wish(self) -> None:
-        """Forget a wish that no rule backs any more."""
-        self.wish = None
+        if self.outdated != wish.dot:
+            self.outdated = None
+        return is_new
 
     def outdate(self, wish: Command) -> None:
         """Keep a wish from ever being carried out again."""
         self.outdated = wish.dot
-
-    def forget_outdated(self) -> None:
-        """Forget the outdated wish, because a valid one has replaced it."""
-        self.outdated = None
 
     def take_hold(self, hold: SafetyHold | None) -> bool:
         """Note the safety hold, or that there is none. Return True if that is a change."""

@@ -1,4 +1,4 @@
-"""The timer of an output that needs its value at intervals. ``repetition`` acts on it. Pure."""
+"""The timer of an output that needs its value at intervals. ``repetition`` acts on the timer. Pure."""
 
 from __future__ import annotations
 
@@ -11,12 +11,14 @@ class RepeatTimer:
     """The next repetition of a part's value."""
 
     due: float = math.inf
+    """Invariant: finite only for an output with ``repeat``."""
     is_paused: bool = False
-    """True from a change by a wall switch or a group until the next delivery, since a repetition would undo it."""
+    """True from a change by a wall switch or a group until the next delivery. A repetition would undo the change."""
 
-    def schedule(self, due: float) -> None:
-        """Start the timer."""
-        self.due = due
+    def restart(self, now: float, interval_s: float | None) -> None:
+        """Start the next interval, if the output has ``repeat``."""
+        if interval_s is not None:
+            self.due = now + interval_s
 
     def cancel(self) -> None:
         """Stop the timer."""

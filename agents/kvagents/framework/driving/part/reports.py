@@ -1,28 +1,16 @@
-"""The values that a device has reported, and those expected of it. ``classification`` compares them. Pure."""
+"""The values that a device has reported, and the expected ones. ``classification`` compares them. Pure."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from kvagents.framework.driving.part.travel import Travel
+from kvagents.framework.planning.deadband import is_number
+from kvagents.framework.planning.habits import Habits
 from kvnode.model.causes import Attribution
-from kvnode.model.holds import Decision
-
-
-@dataclass(eq=False, slots=True)
-class Travel:
-    """A motor's way from `start` to `end`, which is expected to be over by `until`."""
-
-    start: Any
-    end: Any
-    begun: float
-    until: float
-    nearest: Any
-    """The position nearest to the end that the motor has reported on its way."""
-    has_moved: bool = False
-    is_announced: bool = False
-    """True if a gateway has reported the end before the motor could be there."""
 
 
 class ExpectedChange(NamedTuple):
@@ -39,151 +27,113 @@ class Reports:
 
     value: Any = None
     sent: Any = None
-    """The value that it was last given, by the agent or by someone else."""
+    """The value that the part was last given, by the agent or by someone else."""
     expected: Any = None
     expected_since: float = -math.inf
-    """The time of the write that it has yet to answer."""
+    """The time of the write that the device has yet to answer."""
+    is_silent: bool = False
+    """True if a write has gone unanswered since the last report, which may therefore be out of date."""
     travel: Travel | None = None
+    """Invariant: only a motor or its up and down button has a travel, and only one part of a device at a time."""
     part_effect: ExpectedChange = field(default_factory=ExpectedChange)
     """The effect of a write to another part, or to a member of this group."""
     group_effect: ExpectedChange = field(default_factory=ExpectedChange)
-    is_unread: bool = True
-    """True if it has not reported since the binding started, or since it went away."""
-    is_silent: bool = False
-    """True if it has left a write unanswered since its last report, which may therefore be out of date."""
-    blackout_until: float = -math.inf
-    """The house may have lost its power. Until then, or until the device has spoken, a difference is due to that."""
-    may_be_outdated: bool = False
-    """True if another host may have driven the device since its record, and then lost its store."""
-    elsewhere: Decision | None = None
-    """Another instance's record, if it may explain the next reading: the first one, or that of a safety hold."""
-    reads_until: float = math.inf
-    """If finite, wishes and retries wait until then for the first reading, because it may reveal a choice."""
-    away: str | None = None
-    returns_until: float = math.inf
-    """If finite, the device has just returned, and a difference until then means that it has lost its value."""
-
-    # -- starts and absences ---------------------------------------------------------------------------------------
-
-    def restart(self, *, may_be_outdated: bool) -> None:
-        """Note that the binding starts, so the next reading is a first one."""
-        self.is_unread = True
-        self.may_be_outdated = may_be_outdated
-        self.reads_until = math.inf
-
-    def await_reading(self, until: float) -> None:
-        """Make wishes and retries wait for the first reading."""
-        self.reads_until = until
-
-    def stop_reading(self) -> None:
-        """Stop waiting for the first reading."""
-        self.reads_until = math.inf
-
-    def suspect_blackout(self, until: float) -> None:
-        """Put a difference down to a power cut."""
-        self.blackout_until = until
-
-    def end_blackout(self) -> None:
-        """Note that a power cut explains no further change."""
-        self.blackout_until = -math.inf
-
-    def note_absence(self, reason: str | None) -> None:
-        """Note why the device is out of reach, or that it is not."""
-        self.away = reason
-
-    def await_return(self) -> None:
-        """Treat the next reading of an absent device as a first one."""
-        self.returns_until = math.inf
-        self.is_unread = True
-
-    def begin_return(self, until: float) -> None:
-        """Put a difference down to the device's absence."""
-        self.returns_until = until
-
-    def end_return(self) -> None:
-        """Note that neither its absence nor a power cut explains a further change."""
-        self.returns_until = math.inf
-        self.end_blackout()
-
-    def keep_elsewhere(self, decision: Decision) -> None:
-        """Keep another instance's record for the next reading."""
-        self.elsewhere = decision
-
-    def take_elsewhere(self) -> Decision | None:
-        """Remove and return that record."""
-        decision = self.elsewhere
-        self.elsewhere = None
-        return decision
 
     # -- writes ----------------------------------------------------------------------------------------------------
 
-    def expect(self, value: Any, since: float) -> None:
-        """Expect the device to report this value."""
+    def on_write(self, value: Any, travel: Travel | None, now: float) -> None:
+        """Expect the device to report this value, after a motor's `travel`."""
         self.expected = value
-        self.expected_since = since
+        self.expected_since = now
+        self.travel = travel
 
-    def stop_expecting(self) -> None:
-        """Note that no further report answers the last write."""
-        self.expected_since = -math.inf
-
-    def note_accepted(self, value: Any, answer: Any, *, is_read: bool) -> None:
-        """Note a write that has gone out. Unless the part `is_read`, its value is only known from the `answer`."""
+    def on_accepted(self, value: Any, answer: Any, *, is_read: bool) -> None:
+        """Take a write that has gone out. Unless the part `is_read`, its value is only known from the `answer`."""
         self.sent = value
         if answer is not None or not is_read:
             self.value = answer
 
-    def note_refused(self) -> None:
+    def on_confirmed(self) -> None:
+        """Expect no further answer, because the device had the value when the bus accepted the write."""
+        self.expected_since = -math.inf
+
+    def on_overtaken(self, written_at: float) -> None:
+        """Expect answers again, because the device is still working through the writes before the last one."""
+        self.expected_since = written_at
+
+    def on_refused(self) -> None:
         """Expect no effect of the last write."""
-        self.stop_expecting()
+        self.expected_since = -math.inf
         self.travel = None
 
-    def note_ignored(self) -> None:
-        """Note that a write which has gone out has had no effect."""
+    def on_ignored(self) -> None:
+        """Forget a write that has gone out and has had no effect."""
         self.sent = self.value
 
-    def note_silence(self) -> None:
-        """Note that a write has gone unanswered."""
+    def on_timeout(self) -> None:
+        """Doubt the last report, because a write has gone unanswered."""
         self.is_silent = True
 
-    def begin_travel(self, travel: Travel | None) -> None:
-        """Expect a motor to make this way, or to stay where it is."""
-        self.travel = travel
-
-    def end_travel(self) -> None:
-        """Note that the motor has arrived, or has been given something else to do."""
-        self.travel = None
-
-    def expect_from_part(self, effect: ExpectedChange) -> None:
-        """Expect the effect of a write to another part, or to a member."""
+    def on_part_write(self, effect: ExpectedChange, *, stops_motor: bool = True) -> None:
+        """Expect the effect of a write to another part, or to a member. A motor does one thing at a time."""
         self.part_effect = effect
+        if stops_motor:
+            self.travel = None
 
-    def expect_from_group(self, effect: ExpectedChange) -> None:
-        """Expect the effect of a write to a group."""
+    def on_group_write(self, effect: ExpectedChange) -> None:
+        """Expect the effect of a write to a group, which also takes over the motor."""
         self.group_effect = effect
-
-    def end_group_effect(self) -> None:
-        """Note that the group explains no further change."""
-        self.group_effect = ExpectedChange()
+        self.travel = None
 
     # -- readings --------------------------------------------------------------------------------------------------
 
-    def note_reading(self, value: Any, *, is_noise: bool) -> None:
-        """Take a reading. Noise leaves the value as it is, so that a slow drift adds up."""
-        self.is_unread = False
-        if not is_noise:
+    def on_reading(self, value: Any, delta: float, *, is_expected: bool) -> bool:
+        """Return True for a change of more than `delta`. Noise leaves the value as it is, so a slow drift adds up."""
+        has_changed = bool(value != self.value)
+        if has_changed and is_number(value) and is_number(self.value):
+            has_changed = not abs(value - self.value) <= delta
+        if has_changed or is_expected:
             self.value = value
-
-    def end_silence(self) -> None:
-        """Note that the device has spoken for this part."""
         self.is_silent = False
+        return has_changed
 
-    def note_arrival(self) -> None:
-        """Note that the device has the expected value."""
+    def on_main_reading(self, habits: Habits) -> bool:
+        """Return True if a reading of the main part also answers for this part, as "off" does for a brightness."""
+        if habits.surely_switches:
+            self.is_silent = False
+        return habits.surely_switches
+
+    def on_arrival(self, now: float, timeout_s: float) -> None:
+        """Take the expected value as the answer to the last write."""
         self.sent = self.expected
         self.expected_since = -math.inf
+        if self.travel is not None and self.travel.on_end_reported(now, timeout_s):
+            self.travel = None
 
-    def accept_change(self) -> None:
-        """Note that the reported value comes from something other than our write."""
+    def on_position(self, is_at: Callable[[Any], bool]) -> None:
+        """End the travel of an up or down button, once the motor `is_at` its end."""
+        if self.travel is not None and is_at(self.travel.end):
+            self.travel = None
+
+    def on_reversal(self, end: Any, now: float) -> None:
+        """Expect a door that has turned back to go all the way, which is not a person's doing."""
+        self.on_write(100 if self.value > end else 0, None, now)
+
+    def on_group_reading(self, habits: Habits) -> None:
+        """Stop expecting the effect of a group once the effect has come. The next change has another cause."""
+        if not habits.has_motor and habits.is_close(self.group_effect.value, self.value):
+            self.group_effect = ExpectedChange()
+
+    def on_foreign_change(self) -> None:
+        """Accept a value that does not come from the part's own write."""
         self.sent = self.value
         self.expected = self.value
         self.travel = None
+
+    def on_operated(self, *, is_this_part: bool) -> None:
+        """Expect nothing more of a motor or a group, because a person has operated the device."""
+        self.travel = None
+        self.group_effect = ExpectedChange()
+        if is_this_part:
+            self.on_foreign_change()
+            self.expected_since = -math.inf

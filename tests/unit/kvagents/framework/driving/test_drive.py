@@ -293,7 +293,7 @@ async def test_a_member_that_fails_keeps_no_other_from_the_command_of_its_group(
     class Member:
         def __init__(self, name: str, away: str | None = None) -> None:
             self.name = name
-            self.part = SimpleNamespace(reports=SimpleNamespace(away=away))
+            self.part = SimpleNamespace(presence=SimpleNamespace(away=away))
 
         async def send(self, values: Any) -> None:
             if self.name == "stuck":
