@@ -865,12 +865,14 @@ components:
         login: {type: string, description: "The token's label, for kv user remove."}
         link: {type: string}
         rows: {type: array, items: {type: string, pattern: "^[01]+$"}}
+        warnings: {type: array, items: {type: string}, description: Those of kv web invite.}
     UserName:
       type: object
       required: [user]
       properties:
         user: {type: string}
         remains: {type: array, items: {type: string}, description: "After a removal, what kv user remove says remains."}
+        warnings: {type: array, items: {type: string}, description: "After a change of role, those of kv web invite."}
     Role:
       type: object
       properties:
@@ -896,6 +898,7 @@ components:
               host: {type: [string, "null"]}
               used: {type: object, description: "The day of each login's last use, in UTC."}
               rights: {type: array, items: {type: object, required: [to, mode, patterns, except]}}
+              cannot: {type: array, items: {type: object, required: [path, what, remedy]}, description: The controls that the user appears to have but cannot use.}
               user: {type: string}
               operator: {type: boolean}
               groups: {type: array, items: {type: string}}

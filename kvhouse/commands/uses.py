@@ -55,5 +55,8 @@ async def affected_entries(client: Client, written: Mapping[Path, Any], deleted:
     """Return a line for each entry that an edit would affect. :mod:`kvnode.cli.checks.dependents` calls this."""
     from kvagents.framework.running.consequences import affected_by
     from kvagents.framework.running.edits import Edit
+    from kvhouse.planning.lost_controls import lost_controls
 
-    return [str(affected) for affected in await affected_by(client, Edit(written, deleted))]
+    edit = Edit(written, deleted)
+    lines = [str(affected) for affected in await affected_by(client, edit)]
+    return [*lines, *await lost_controls(client, edit)] if written else lines

@@ -16,6 +16,8 @@ INBOX: Final = Path(("@", "inbox"))
 ANSWER: Final = "answer"
 OPENINGS: Final = "openings"
 """The list of effects in a status that sums up which values lead to an open entrance. These include devices."""
+AFTER_ANSWERS: Final = "after_answers"
+"""The list of effects in a status that says what the answers to questions would set. Nodes judge by the question."""
 
 
 class Effect(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -45,7 +45,7 @@ from kvnode.data.lateness import delay_of, may_act
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.applied import hashes_in
 from kvnode.model.device_model import find_devices
-from kvnode.model.effects import OPENINGS, Effect, effects_in
+from kvnode.model.effects import AFTER_ANSWERS, OPENINGS, Effect, effects_in
 from kvnode.model.health import HostHealth
 from kvnode.model.holds import ENDED, MID_RUN, RESTORES, Decision, Intent, Mark, SafetyHold
 from kvnode.model.hosts import Standing
@@ -359,6 +359,12 @@ def test_the_values_that_open_an_entrance() -> None:
     (status,) = values_in("openings.jsonl").values()
     opening = Effect("rules/house.welcome", "home.scenes.welcome", (("home.door.lock", False),), on=True)
     assert effects_in(status[OPENINGS]) == [opening]
+
+
+def test_what_the_answers_to_a_question_set() -> None:
+    (status,) = values_in("after-answers.jsonl").values()
+    effect = Effect("rules/house.bell", "home.notify.answer", (("home.door.lock.set", False),), on="Open")
+    assert effects_in(status[AFTER_ANSWERS]) == [effect]
 
 
 def test_the_marks_of_late_writes() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from itertools import count
@@ -90,13 +91,26 @@ async def set_membership(admin: Admin, user: str, fields: Mapping[str, Any]) -> 
     other_groups = [group for group in old.get("groups", ()) if group not in (FAMILY, CHILDREN)]
     if old.get("operator") or rights_of(admin.trust, user).is_agent:
         raise usage(f"{user} is an operator or an agent; change that with kv user add")
-    if GUEST in fields and (other_groups or admin.trust.value(GRANT, user)):
-        raise usage(f"{user} has grants that reach beyond a guest's rooms; choose another name")
+    if GUEST in fields and GUEST not in old:
+        _refuse_wider_rights(admin, user, other_groups)
     dropped = (GUEST,) if CHILDREN in fields["groups"] else (GUEST, ENTRANCES)
     kept = {key: value for key, value in old.items() if key not in dropped}
     await admin.change(USER, user, {**kept, **fields, "groups": [*other_groups, *fields["groups"]]})
     if FAMILY in fields["groups"] and admin.trust.value(GRANT, FAMILY) is None:
         await admin.grant(FAMILY, FAMILY_RULES)
+
+
+def _refuse_wider_rights(admin: Admin, user: str, groups: Sequence[str]) -> None:
+    """Raise CliError if a new guest would keep rights from before the visit."""
+    grant = admin.trust.value(GRANT, user) or {}
+    commands = []
+    if grant.get("rules") or grant.get("as"):
+        commands.append(shlex.join(["kv", "revoke", user]))
+    if groups:
+        commands.append(shlex.join(["kv", "user", "add", user]))
+    if commands:
+        remedy = f"choose another name, or end them: {' && '.join(commands)}"
+        raise usage(f"{user} has grants that reach beyond a guest's rooms; {remedy}")
 
 
 def invited_name(admin: Admin, typed: str) -> str:
@@ -108,6 +122,15 @@ def invited_name(admin: Admin, typed: str) -> str:
         if known.casefold() == name.casefold():
             raise usage(f"there is a user {known} already; invite them by that spelling, or choose another name")
     return name
+
+
+def ending_grants(admin: Admin, user: str) -> list[str]:
+    """Return a warning if an invitation would drop the grants of a guest whose visit is over."""
+    rights = rights_of(admin.trust, user)
+    if rights.visit is None or not rights.visit.is_over(SYSTEM.now().timestamp()) or not rights.rules:
+        return []
+    lost = ", ".join(dict.fromkeys(f"{rule.mode} {rule.pattern.text}" for rule in rights.rules))
+    return [f"the earlier visit has ended, and with it the rights to {lost}; kv grant gives them again"]
 
 
 async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | None = None) -> tuple[str, str]:

@@ -41,14 +41,16 @@ class _Role(msgspec.Struct):
 
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET users``: the data behind ``kv user list``."""
-    from kvnode.cli.trust.access import read_access
+    from kvnode.building.access.losses import losses_row
+    from kvnode.cli.trust.access import read_access, read_losses
 
     await check_operator(visitor)
     trust = await visitor.kv.trust.get()
     if trust is None:
         return answer({"rows": [], "can_invite": False})
     access = await read_access(visitor.kv, trust)
-    rows = [user.row() for user in access.users]
+    losses = await read_losses(visitor.kv, trust)
+    rows = [user.row() | losses_row(losses, user.name) for user in access.users]
     others = [way.row() for way in access.others]
     can_invite = ADMIN_KEY in request.app and await anyio.Path(request.app[ADMIN_KEY], KEY).exists()
     phones = {"phones": request.app[PHONES].url} if PHONES in request.app else {}
@@ -66,7 +68,8 @@ async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST invitations``: add a user if necessary, give them a token, and return the link that logs them in."""
-    from kvagents.web.invitations import invite, invited_name
+    from kvagents.web.invitations import ending_grants, invite, invited_name
+    from kvnode.cli.trust.access import role_warnings
 
     await check_operator(visitor)
     given = await object_in(request)
@@ -77,13 +80,16 @@ async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
         user = invited_name(admin, user)
         has_role = not given.keys().isdisjoint(_Role.__struct_fields__)
         fields = await _membership(visitor, given) if has_role else None
+        warnings = ending_grants(admin, user)
         label, link = await invite(admin, user, url, fields)
-    return answer({"user": user, "login": label, "link": link, "rows": _modules(link)})
+    warnings += await role_warnings(visitor.kv, admin.trust, user)
+    return answer({"user": user, "login": label, "link": link, "rows": _modules(link), "warnings": warnings})
 
 
 async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
     """``PUT users/NAME``: make a user an adult, a child or a guest. Their logins stay."""
     from kvagents.web.invitations import set_membership
+    from kvnode.cli.trust.access import role_warnings
 
     user = request.match_info["path"]
     given = await object_in(request)
@@ -91,7 +97,7 @@ async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
         if admin.trust.value("user", user) is None:
             raise Problem("not_found", f"no user {user!r}")
         await set_membership(admin, user, await _membership(visitor, given))
-    return answer({"user": user})
+    return answer({"user": user, "warnings": await role_warnings(visitor.kv, admin.trust, user)})
 
 
 async def remove(request: web.Request, visitor: Visitor) -> web.Response:

@@ -18,7 +18,7 @@ from kvnode.model.channels import CHANNELS, WITH_BUTTONS, channels_in
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 from kvnode.security.last_use import USED, place_of
 from kvnode.security.people import is_service, people_called
-from kvnode.security.rights import FAMILY, STATUS, WRITE, Rights, grantees_of, rights_of, rules_in
+from kvnode.security.rights import FAMILY, READ, STATUS, WRITE, Rights, grantees_of, rights_of, rules_in
 from kvnode.security.statements import GRANT, LOGIN, USER
 from kvnode.security.trustset import TrustSet
 
@@ -133,6 +133,10 @@ class AccessList:
     users: list[User]
     grants: list[Grant]
     others: list[OtherWay]
+
+    def unlimited(self, mode: str) -> list[OtherWay]:
+        """Return the ways to devices at which no person's rights are checked."""
+        return [way for way in self.others if not way.people and not (mode == READ and way.kind is Kind.CHANNEL)]
 
 
 def access_list(trust: TrustSet, entries: Mapping[Path, Any]) -> AccessList:

@@ -6,10 +6,11 @@ Nothing is decided here. ``kv may`` and ``kv grant`` use this to show what the r
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from kvnode.core.path import Path, Pattern, Wildcard
+from kvnode.model.device_model import PartRole, find_devices
 from kvnode.model.household import Household, closes, paths_in
 from kvnode.security.rights import READ, WRITE, Rights, Rule, grantees_of, is_excepted, rights_of, rules_in
 from kvnode.security.statements import GRANT, USER
@@ -53,6 +54,27 @@ def paths_excepted(household: Household, exception: Pattern, mode: str) -> list[
     return list(dict.fromkeys(used)) or [example]
 
 
+def rights_in(
+    trust: TrustSet, household: Household, user: str, more: Mapping[str, Sequence[Rule]] | None = None
+) -> Rights:
+    """Return a user's rights as a node applies them. A group that has no members yet stands for the first one."""
+    if trust.value(USER, user) is None:
+        granted = Rights([*rules_in(trust.value(GRANT, user) or {}), *(more or {}).get(user, ())])
+    else:
+        granted = rights_of(trust, user, more)
+    return with_rooms(granted, lambda: household)
+
+
+def indirect_writes(household: Household) -> list[tuple[Path, str | bool | None]]:
+    """Return the paths that set other devices, each with a value that does so. None stands for any."""
+    writes = [(path, effect.on) for effect in household.effects() for path in paths_in([effect.path])]
+    for effect in household.published_openings():
+        points = map(household.points.point, paths_in([effect.path]))
+        writes += [(point.command or point.path, effect.on) for point in points]
+    writes += [(path, None) for path in household.fanning_out()]
+    return list(dict.fromkeys(writes))
+
+
 class Reach:
     """All that one `user` can get at in a house."""
 
@@ -60,7 +82,7 @@ class Reach:
         self._trust: Final = trust
         self._household: Final = household
         self._user: Final = user
-        self.rights: Final = self._rights_of(user)
+        self.rights: Final = rights_in(trust, household, user)
 
     def allows(self, path: Path, mode: str) -> bool:
         """Return True if the user may read or write the path itself."""
@@ -72,6 +94,15 @@ class Reach:
         for path in paths_excepted(self._household, exception, mode):
             ways += self._direct_ways(path, mode, exception) if self.allows(path, mode) else self.detours(path, mode)
         return list(dict.fromkeys(ways))
+
+    def ways_to_entrances(self) -> Iterator[tuple[Path, Way]]:
+        """Yield the entrances that the user may not open, each with a way that remains."""
+        for device in find_devices(self._household.points).values():
+            if not device.is_entrance:
+                continue
+            for command in (part.point.command for part in device.parts if part.role is PartRole.CONTROL):
+                if command is not None and not self.allows(command, WRITE):
+                    yield from ((device.path, way) for way in self.detours(command, WRITE))
 
     def detours(self, path: Path, mode: str) -> Iterator[Way]:
         """Yield the ways to a path that the user may not read or write."""
@@ -87,14 +118,6 @@ class Reach:
         if mode == WRITE:
             for cause in self._causes_of(path):
                 yield Way(f"through {cause}", self._without(cause))
-
-    def _rights_of(self, user: str) -> Rights:
-        """A group that has no members yet stands for the first one."""
-        if self._trust.value(USER, user) is None:
-            granted = Rights(rules_in(self._trust.value(GRANT, user) or {}))
-        else:
-            granted = rights_of(self._trust, user)
-        return with_rooms(granted, lambda: self._household)
 
     def _allows(self, rights: Rights, path: Path, mode: str, value: object = None) -> bool:
         if not rights.may(path, mode):
@@ -131,20 +154,15 @@ class Reach:
 
     def _as_others(self, path: Path, mode: str) -> Iterator[Way]:
         for name in (self._trust.value(GRANT, self._user) or {}).get("as", ()):
-            if any(self._allows(self._rights_of(other), path, mode) for other in members_of(self._trust, name)):
+            others = (rights_in(self._trust, self._household, other) for other in members_of(self._trust, name))
+            if any(self._allows(rights, path, mode) for rights in others):
                 yield Way(f"by acting as {name}", shlex.join(["kv", "revoke", self._user, "as", name]))
 
     def _causes_of(self, command: Path) -> list[Path]:
         """Return the scenes, helpers, weeks and groups of a bus with which the user gives a command."""
-        household = self._household
-        writes = [(path, effect.on) for effect in household.effects() for path in paths_in([effect.path])]
-        for effect in household.published_openings():
-            points = map(household.points.point, paths_in([effect.path]))
-            writes += [(point.command or point.path, effect.on) for point in points]
-        writes += [(path, None) for path in household.fanning_out()]
         causes = [
             cause
-            for cause, value in dict.fromkeys(writes)
+            for cause, value in indirect_writes(self._household)
             if self.rights.may(cause, WRITE) and self._leads_to(cause, value, command)
             if self._allows(self.rights, cause, WRITE, value)
         ]

@@ -19,7 +19,8 @@ from which an exception bars the user, nor open an entrance by way of a wildcard
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
 from kvnode.core.path import Path
 from kvnode.model.device_model import Device, PartRole
@@ -28,6 +29,14 @@ from kvnode.model.device_model.roles import is_reported, role_of
 from kvnode.model.effects import ANSWER
 from kvnode.model.household import Consequence, Household, closes
 from kvnode.security.rights import WRITE, Rights, Visit
+
+
+class Obstacle(NamedTuple):
+    """A `write` to a `device` that is not for the user. The `reason` completes "you may not"."""
+
+    write: Consequence
+    device: Device
+    reason: str
 
 
 def is_open_to(visit: Visit, device: Device) -> bool:
@@ -42,7 +51,7 @@ def refusal(household: Household, rights: Rights, path: Path, value: Any = None)
 
     Without a `value`, the write is judged by the worst that it could do.
     """
-    if rights.is_for_everyday_use(path) and (reason := _beyond_everyday_use(household, path)):
+    if reason := beyond_everyday_use(household, rights, path):
         return reason
     if reason := refusal_of(household, rights, household.consequences(path, value)):
         return reason
@@ -53,16 +62,21 @@ def refusal(household: Household, rights: Rights, path: Path, value: Any = None)
 
 def refusal_of(household: Household, rights: Rights, consequences: list[Consequence]) -> str | None:
     """Say which of these writes is not for the user. The first is their own."""
+    obstacle = next(obstacles(household, rights, consequences), None)
+    return None if obstacle is None else obstacle.reason
+
+
+def obstacles(household: Household, rights: Rights, consequences: list[Consequence]) -> Iterator[Obstacle]:
+    """Yield each reason to refuse the first of these writes, which leads to the others."""
     cause = consequences[0].path
     further = household.openings(consequences) if household.has_published_openings else []
     for write in (*consequences, *(opening.write for opening in further)):
         for device in household.affected_by(write.path):
             if not rights.is_adult and (reason := _beyond_role(household, rights, cause, write=write, device=device)):
-                return reason
-            if _is_beyond_grants(household, rights, cause, write=write, device=device):
+                yield Obstacle(write, device, reason)
+            elif _is_beyond_grants(household, rights, cause, write=write, device=device):
                 name = device.name if any(rights.reads(part.path) for part in device.parts) else "a hidden device"
-                return f"write {cause}, which also sets {name}"
-    return None
+                yield Obstacle(write, device, f"write {cause}, which also sets {name}")
 
 
 def _beyond_role(
@@ -122,7 +136,10 @@ def _is_beyond_visit(visit: Visit, device: Device, write: Consequence) -> bool:
     return not is_open_to(visit, device) if write.rule is None else device.is_entrance
 
 
-def _beyond_everyday_use(household: Household, path: Path) -> str | None:
+def beyond_everyday_use(household: Household, rights: Rights, path: Path) -> str | None:
+    """Say why the family may not write a reading or a setting."""
+    if not rights.is_for_everyday_use(path):
+        return None
     points = household.points
     point = points.point(path)
     is_withdrawn = point.source is None and points.is_declared(path) and not points.is_point(path)

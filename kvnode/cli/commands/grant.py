@@ -44,12 +44,12 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
     name it explicitly, as in @.errors.#.
 
     Rights add up, so an exception takes nothing from another grant. A warning names each person who still gets past it,
-    and the command that ends that.
+    and the command that ends that. Another names each scene, helper or group that is refused because of what it sets.
 
     The mode "as" takes users or groups instead of patterns. NAME, typically a gateway, can then log in as any of them
     without their password, and has all their rights in that session.
     """
-    from kvnode.cli.trust.access import read_access, read_household
+    from kvnode.cli.trust.access import read_access, read_household, warn_of_losses
     from kvnode.cli.trust.grant_effects import GrantEffects
 
     if mode == "as":
@@ -64,12 +64,14 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
         name = _grantee(admin.trust, name)
         await _warn_of_misspelt_exceptions(link, left_out)
         with link.limit():
-            effects = GrantEffects(admin.trust, await read_household(link.client), name)
+            household = await read_household(link.client)
             access = await read_access(link.client, admin.trust)
+        effects = GrantEffects(admin.trust, household, name)
         rules = await admin.grant(name, [[list(patterns), list(left_out), mode, *_marks(admin.trust, name, patterns)]])
     report = effects.of_grant(mode, [*map(Pattern, patterns)], [*map(Pattern, left_out)], access=access)
     for warning in report.warnings:
         complain(f"warning: {warning}")
+    warn_of_losses(admin.trust, household, name)
     text = f"{name} may {mode} {', '.join(patterns)}"
     if report.holding:
         text += f", but not {', '.join(report.holding)}"
@@ -111,9 +113,11 @@ async def revoke(console: Console, name: str, mode: str | None, patterns: tuple[
     Give each PATTERN exactly as it was granted. Without patterns, all rights of that mode are revoked. Without a mode,
     all rights are revoked.
     """
+    from kvnode.cli.trust.access import read_household, warn_of_losses
+    from kvnode.client import KvError
     from kvnode.security.statements import GRANT
 
-    async with administering(console) as (_, admin):
+    async with administering(console) as (link, admin):
         old = admin.trust.value(GRANT, name)
         if old is None:
             raise CliError(f"{name} has no rights", Exit.NOT_FOUND)
@@ -121,6 +125,8 @@ async def revoke(console: Console, name: str, mode: str | None, patterns: tuple[
         if new == {"rules": [], **old}:
             raise CliError(f"{name} has no such right; kv user list shows all rights", Exit.NOT_FOUND)
         await admin.change(GRANT, name, new)
+        with suppress(KvError, CliError), link.limit():  # the rights may have been this client's
+            warn_of_losses(admin.trust, await read_household(link.client), name)
     text = f"{name} has {counted(len(new['rules']), 'rule')} left"
     if new.get("as"):
         text += f", and may act as {', '.join(new['as'])}"

@@ -13,6 +13,7 @@ from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.output.text import printable
 from kvnode.cli.trust.admin import held_by
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 
 if TYPE_CHECKING:
     from kvnode.model.household import Household
@@ -26,12 +27,14 @@ if TYPE_CHECKING:
 async def may(console: Console, name: str, mode: str, path: Path) -> int:
     """Check whether the user NAME may read or write PATH, and show the rule that allows it.
 
-    To write a device or a group means to switch it. If the answer is no, any other way to it is named, such as a scene.
+    To write a device or a group means to switch it. If the answer is no, any other way to it is named, such as a scene
+    or Apple Home, with the command that ends it.
 
     The exit code is 1 if access is denied.
     """
     from kvnode.building.access.detours import Reach, paths_used
-    from kvnode.cli.trust.access import read_household
+    from kvnode.building.access.losses import described, losses_of
+    from kvnode.cli.trust.access import read_access, read_household
     from kvnode.security.statements import USER
 
     async with console.session() as link:
@@ -44,19 +47,29 @@ async def may(console: Console, name: str, mode: str, path: Path) -> int:
         targets = [path] if _provides(reach.rights, household, path) else paths_used(household, path, mode)
         with link.limit():
             verdicts = await link.client.trust.may(name, targets, write=mode == "write")
+            access = None if all(verdicts) else await read_access(link.client, trust)
     refused = [target for target, is_allowed in zip(targets, verdicts, strict=True) if not is_allowed]
-    if refused:
+    notes = []
+    if access is not None:
         why = _why_not(reach.rights, household, refused[0], mode)
         if len(targets) > 1:
             why = f"it includes {_point_of(household, refused[0])}, and {why}"
-        if detours := dict.fromkeys(way.why for way in reach.detours(refused[0], mode)):
-            why += f"; but {name} can still {mode} it {', and '.join(detours)}"
+        ways = dict.fromkeys(way for target in refused for way in reach.detours(target, mode))
+        if ways:
+            why += f"; but {name} can still {mode} it {', and '.join(dict.fromkeys(way.why for way in ways))}"
+        notes += [f"to end the way {way.why}: {way.remedy}" for way in ways]
+        if any(map(household.affected_by, refused)) and (others := access.unlimited(mode)):
+            notes.append(f"the rights of {name} do not apply to {', '.join(map(str, others))}; see kv user list")
+        if mode == "write":
+            losses = losses_of(trust, household, [name], SYSTEM.now().timestamp())
+            notes += described({loss: users for loss, users in losses.items() if loss.control == path})
     else:
         why = _why(reach.rights, household, targets[0], mode)
         if mode == "write" and (hidden := _hidden_from(reach.rights, household, path, targets)):
             why += f", but only at {' and '.join(map(str, targets))}, since {hidden} is hidden"
-    row = {"user": name, "mode": mode, "path": str(path), "allowed": not refused, "why": why}
-    console.output().one(row, lambda: printable(f"{'no' if refused else 'yes'}: {why}"))
+    row = {"user": name, "mode": mode, "path": str(path), "allowed": not refused, "why": why, "notes": notes}
+    lines = [f"{'no' if refused else 'yes'}: {why}", *notes]
+    console.output().one(row, lambda: "\n".join(map(printable, lines)))
     return 1 if refused else 0
 
 
@@ -98,7 +111,6 @@ def _why(rights: Rights, household: Household, target: Path, mode: str) -> str:
 
 def _why_not(rights: Rights, household: Household, target: Path, mode: str) -> str:
     from kvnode.building.access.household import refusal
-    from kvnode.data.clock import SYSTEM
 
     if rights.visit is not None and rights.visit.is_over(SYSTEM.now().timestamp()):
         return "the visit has ended"

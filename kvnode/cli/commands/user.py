@@ -63,7 +63,7 @@ async def add(
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """
     from kvnode.building.access.agent_rights import agent_rules
-    from kvnode.cli.trust.access import read_household
+    from kvnode.cli.trust.access import read_household, warn_of_losses
     from kvnode.cli.trust.grant_effects import GrantEffects
     from kvnode.security.statements import GRANT, NODE, USER
 
@@ -84,7 +84,8 @@ async def add(
                 complain(f"there is no host {host!r} in the cluster yet; kv cluster members lists the hosts")
         _warn_of_misspelt_groups(admin.trust.names(GRANT), groups)
         with link.limit():
-            effects = GrantEffects(admin.trust, await read_household(link.client), name)
+            household = await read_household(link.client)
+        effects = GrantEffects(admin.trust, household, name)
         await admin.change(USER, name, value)
         if agent is not None:
             await admin.grant(name, agent_rules(kind, own))
@@ -92,6 +93,7 @@ async def add(
         complain(line)
     for warning in effects.of_new_groups():
         complain(f"warning: {warning}")
+    warn_of_losses(admin.trust, household, name)
     console.output().one({"user": name}, lambda: f"{name} is a user; add rights with kv grant")
 
 

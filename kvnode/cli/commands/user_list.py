@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.output.table import print_rows
+from kvnode.cli.output.text import printable
 from kvnode.cli.trust.admin import held_by
 
 if TYPE_CHECKING:
@@ -24,18 +25,22 @@ async def list_(console: Console) -> None:
     Each login has the day of its last use, in UTC. The other ways are the logins of a broker's password file, Apple
     Home's pairings, Home Assistant, and the channels that can answer a question.
 
+    Last come the scenes, helpers and groups that a person appears to have but cannot use, each with a remedy.
+
     --format json adds the rights of agents.
     """
-    from kvnode.cli.trust.access import read_access
+    from kvnode.building.access.losses import described, losses_row
+    from kvnode.cli.trust.access import read_access, read_losses
 
     async with console.session() as link:
         trust = await held_by(link)
         with link.limit():
             access = await read_access(link.client, trust)
+            losses = await read_losses(link.client, trust)
     out = console.output()
     if not out.human:
         others = [{"user": way.name, **_NO_USER, **way.row()} for way in access.others]
-        out.many([*(user.row() for user in access.users), *others])
+        out.many([*(user.row() | losses_row(losses, user.name) for user in access.users), *others])
         return
     print_rows(out, ("USER", "", "GROUPS", "KEY", "LOGINS", "HOST"), [(_cells(user), None) for user in access.users])
     if rights := [(cells, None) for cells in _rights(access)]:
@@ -45,6 +50,10 @@ async def list_(console: Console) -> None:
         out.line("")
         ways = [((str(way), way.used or "-", way.allows), None) for way in access.others]
         print_rows(out, ("OTHER WAY IN", "USED", "ACCESS"), ways)
+    if losses:
+        out.line("")
+    for line in described(losses):
+        out.line(printable(line))
 
 
 def _cells(user: User) -> tuple[str, ...]:

@@ -9,15 +9,19 @@ from typing import Any
 
 from kvnode.building.access.access_list import SUBTREES, AccessList, Kind, access_list
 from kvnode.building.access.device_index import INDEXED
+from kvnode.building.access.losses import Loss, losses_of
 from kvnode.building.access.renamed_grants import Moves, changed_rights
 from kvnode.cli.errors import complain
+from kvnode.cli.trust.grant_effects import entrance_warnings, loss_warnings
 from kvnode.client import Client, KvError, Reading, Refused
 from kvnode.client.points import load_subtree, visible
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.model.household import Household
 from kvnode.model.points import Points
 from kvnode.security.people import people_called
-from kvnode.security.statements import NODE
+from kvnode.security.rights import rights_of
+from kvnode.security.statements import NODE, USER
 from kvnode.security.trustset import TrustSet
 
 
@@ -42,6 +46,33 @@ async def readings_below(client: Client, tops: Iterable[Path]) -> list[Reading]:
 async def read_access(client: Client, trust: TrustSet) -> AccessList:
     """Read the list of access, as far as the user may see it."""
     return access_list(trust, {row.path: row.value for row in await readings_below(client, SUBTREES)})
+
+
+async def read_losses(client: Client, trust: TrustSet) -> dict[Loss, list[str]]:
+    """Find what each user appears to have but cannot use, as far as the client may see the devices."""
+    return losses_of(trust, await read_household(client), trust.names(USER), SYSTEM.now().timestamp())
+
+
+def warn_of_losses(trust: TrustSet, household: Household, name: str) -> None:
+    """Print what the user or group `name` appears to have but cannot use."""
+    for line in loss_warnings(trust, household, name, SYSTEM.now().timestamp()):
+        complain(f"warning: {line}")
+
+
+async def role_warnings(client: Client, trust: TrustSet, user: str) -> list[str]:
+    """Say where a person's role gives them less or more than it appears to."""
+    household = await read_household(client)
+    rights = rights_of(trust, user)
+    lines = loss_warnings(trust, household, user, SYSTEM.now().timestamp())
+    if rights.is_adult:
+        return lines
+    access = await read_access(client, trust)
+    if rights.visit is not None:
+        for grant in next(listed.grants for listed in access.users if listed.name == user):
+            lines.append(f"beside their rooms, {user} may still {grant}; see kv user list")
+    elif not rights.opens_entrances:
+        lines += entrance_warnings(trust, household, user, access)
+    return lines
 
 
 async def warn_of_move(client: Client, moves: Moves) -> None:

@@ -6,13 +6,17 @@ import shlex
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from kvnode.building.access.access_list import AccessList, Kind
+from kvnode.building.access.access_list import AccessList
 from kvnode.building.access.detours import Reach, Way, members_of, paths_excepted, paths_used
+from kvnode.building.access.losses import described, losses_of
 from kvnode.core.path import Pattern
 from kvnode.model.household import Household
-from kvnode.security.rights import FAMILY, READ, WRITE, rights_of
+from kvnode.security.rights import FAMILY, WRITE, rights_of
 from kvnode.security.statements import USER
 from kvnode.security.trustset import TrustSet
+
+MAX_LOSSES: Final = 20
+"""A command that changes rights names this many losses."""
 
 
 class _Bypass(NamedTuple):
@@ -61,11 +65,7 @@ class GrantEffects:
         return {user: Reach(self._trust, self._household, user) for user in users}
 
     def _bypasses(self) -> Iterator[_Bypass]:
-        trust = self._trust
-        users = members_of(trust, self._name) or [self._name]
-        if self._name == FAMILY:
-            users += [user for user in trust.names(USER) if rights_of(trust, user).visit is not None]
-        for user, reach in self._reaches(users).items():
+        for user, reach in self._reaches(users_under(self._trust, self._name)).items():
             rules = [*reach.rights.rules, *(reach.rights.ceiling or ())]
             for mode, exception in dict.fromkeys((rule.mode, pattern) for rule in rules for pattern in rule.except_):
                 yield from (_Bypass(user, mode, exception, way) for way in reach.ways_past(exception, mode))
@@ -83,8 +83,7 @@ class GrantEffects:
                     yield from _described(
                         [_Bypass(user, mode, exception, way) for way in reach.ways_past(exception, mode)]
                     )
-        ways = [way for way in access.others if not way.people and not (mode == READ and way.kind is Kind.CHANNEL)]
-        if ways:
+        if ways := access.unlimited(mode):
             yield f"exceptions do not apply to {', '.join(map(str, ways))}; see kv user list"
 
     def _refusals(self, pattern: Pattern, mode: str) -> Iterator[str]:
@@ -96,6 +95,31 @@ class GrantEffects:
         for user, reach in self._reaches(members_of(self._trust, self._name)).items():
             if not reach.rights.is_agent and not all(reach.allows(target, mode) for target in targets):
                 yield f"{user} still cannot set {path}; {shlex.join(['kv', 'may', user, mode, str(path)])} says why"
+
+
+def users_under(trust: TrustSet, name: str) -> list[str]:
+    """Return the users whose rights depend on the grant of a user or group, or else the group itself."""
+    users = members_of(trust, name) or [name]
+    if name == FAMILY:
+        users += [user for user in trust.names(USER) if rights_of(trust, user).visit is not None]
+    return users
+
+
+def loss_warnings(trust: TrustSet, household: Household, name: str, now_s: float) -> list[str]:
+    """Name the controls that the user or group `name` appears to have, but cannot use."""
+    lines = described(losses_of(trust, household, users_under(trust, name), now_s))
+    if len(lines) > MAX_LOSSES:
+        lines[MAX_LOSSES:] = [f"{len(lines) - MAX_LOSSES} more cannot be used; kv user list names all"]
+    return lines
+
+
+def entrance_warnings(trust: TrustSet, household: Household, child: str, access: AccessList) -> list[str]:
+    """Name the ways by which a child who may not open entrances still can."""
+    ways = dict.fromkeys(Reach(trust, household, child).ways_to_entrances())
+    lines = [f"{child} may still open {entrance}, {way.why}; to end that: {way.remedy}" for entrance, way in ways]
+    if others := access.unlimited(WRITE):
+        lines.append(f"the limits of {child} do not apply to {', '.join(map(str, others))}; see kv user list")
+    return lines
 
 
 def _described(bypasses: list[_Bypass]) -> list[str]:

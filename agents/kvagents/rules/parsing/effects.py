@@ -6,7 +6,7 @@ The result errs on the side of too much. Only a test such as ``answer == 'Open'`
 from __future__ import annotations
 
 import ast
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
@@ -88,6 +88,18 @@ def effects_of_answers(rule: Rule, asked_at: Path) -> Iterator[Effect]:
         asking = [number for number, (_, step) in enumerate(steps) if _asks_at(step, asked_at)]
         if asking:
             yield from _effects(rule, answer_path(asked_at), steps[asking[0] + 1 :])
+
+
+def effects_of_questions(rules: Iterable[Rule]) -> list[Effect]:
+    """Return the effects of answering each question that these rules may ask."""
+    effects: list[Effect] = []
+    for rule in sorted(rules, key=lambda rule: rule.path.key):
+        if rule.is_on_trial:
+            continue
+        sends = (act for step in (*rule.do, *rule.otherwise) for act in step.acts if isinstance(act, Send))
+        for path in dict.fromkeys(send.path for send in sends):
+            effects += effects_of_answers(rule, path)
+    return effects
 
 
 def _asks_at(step: Step, path: Path) -> bool:

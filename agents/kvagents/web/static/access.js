@@ -39,6 +39,11 @@ export function rightsOf({ user, rights }) {
   </details>`;
 }
 
+/** The scenes and groups that a person appears to have but cannot use. @param {Person} person */
+export function lossesOf({ user, cannot = [] }) {
+  return cannot.map(({ what, remedy }) => html`<p class="quiet small">${user} ${what}; to mend that, ${remedy}</p>`);
+}
+
 /** @type {(ways: OtherWay[], programs: Person[]) => unknown} */
 export function otherWays(ways, programs) {
   if (!ways.length && !programs.length) return nothing;

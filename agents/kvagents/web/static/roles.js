@@ -9,7 +9,7 @@ import { localTime } from "./week.js";
 import { locale, t } from "./words.js";
 import { formatted, instantOf } from "./zone.js";
 
-/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], key: boolean, service: boolean, used: Record<string, string>, rights: import("./access.js").Grant[], role?: string, entrances?: boolean, rooms?: string[], until?: string}} Person */
+/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], key: boolean, service: boolean, used: Record<string, string>, rights: import("./access.js").Grant[], cannot?: {what: string, remedy: string}[], role?: string, entrances?: boolean, rooms?: string[], until?: string}} Person */
 
 const ROLES = /** @type {Record<string, {title: string, hint: string}>} */ ({
   adult: { title: "Adult", hint: "Uses all devices, but cannot change their settings." },
@@ -67,10 +67,12 @@ export function roleInWords({ role, groups, entrances, rooms = [], until }) {
   return t("Guest in {rooms} until {day}", { rooms: rooms.join(", "), day: formatted(until, locale, { day: "numeric", month: "long" }) });
 }
 
-/** @type {(person: Person, allRooms: () => string[]) => Promise<void>} */
+/** Returns the warnings about the new role. @type {(person: Person, allRooms: () => string[]) => Promise<string[]>} */
 export async function changeRole(person, allRooms) {
   const { element, chosen } = roleFields(allRooms, person);
-  if (await confirm(person.user, element, t("Save"))) await attempt(() => ask(routeOf(person), { method: "PUT", body: chosen() }));
+  if (!(await confirm(person.user, element, t("Save")))) return [];
+  const change = await attempt(() => ask(routeOf(person), { method: "PUT", body: chosen() }));
+  return change?.warnings ?? [];
 }
 
 /** Remove a person, or the login of one of their phones. An operator loses only a login. Returns what remains. @type {(person: Person) => Promise<string[]>} */

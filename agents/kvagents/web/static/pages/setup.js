@@ -10,7 +10,7 @@ import { Messages } from "../messages.js";
 import { LOW_BATTERY, SILENT, batteryOf, patternsFor } from "../overview.js";
 import { askPlace, entryAt, pathFor } from "../placing.js";
 import presence from "../presence.js";
-import { loginsInWords, otherWays, rightsOf } from "../access.js";
+import { loginsInWords, lossesOf, otherWays, rightsOf } from "../access.js";
 import { changeRole, revoke, roleFields, roleInWords } from "../roles.js";
 
 /** @typedef {import("../devices.js").Device} Device */
@@ -149,7 +149,8 @@ export default function setup(kv) {
     const code = html`<svg class="qr" viewBox="-4 -4 ${rows.length + 8} ${rows.length + 8}" role="img" aria-label=${t("QR code")}>${svg`<path d=${modules} />`}</svg>
       <p class="small"><input class="mono link" readonly aria-label=${t("Link")} .value=${made.link} /></p>
       ${LOCAL.test(made.link) ? html`<p class="notice">${onlyHere()}</p>` : nothing}
-      <p>${t("Anyone who scans this code is logged in as {name}, until you revoke it.", { name: made.user })}</p>`;
+      <p>${t("Anyone who scans this code is logged in as {name}, until you revoke it.", { name: made.user })}</p>
+      ${made.warnings.map((/** @type {string} */ line) => html`<p class="notice">${line}</p>`)}`;
     await parts.confirm(t("Invite {name}", { name: made.user }), code, t("Done"), false, false);
   }
 
@@ -185,12 +186,18 @@ export default function setup(kv) {
     await look();
   }
 
+  /** @param {import("../roles.js").Person} person */
+  async function edit(person) {
+    remains = await changeRole(person, roomNames);
+    await look();
+  }
+
   function people() {
     if (!users) return nothing;
     const item = (/** @type {NonNullable<typeof users>[0]} */ one) => html`<div class="item plain person">
-      <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[roleInWords(one), ...loginsInWords(one)].filter(Boolean).join(" · ")}</p>${rightsOf(one)}</div>
+      <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[roleInWords(one), ...loginsInWords(one)].filter(Boolean).join(" · ")}</p>${rightsOf(one)}${lossesOf(one)}</div>
       <div class="actions"><button aria-label=${t("Invite {name}", { name: one.user })} @click=${() => invite(one.user)}>${t("Invite")}</button>
-        ${canInvite && one.role ? html`<button aria-label="${t("Edit")} ${one.user}" @click=${() => changeRole(one, roomNames).then(look)}>${t("Edit")}</button>` : nothing}
+        ${canInvite && one.role ? html`<button aria-label="${t("Edit")} ${one.user}" @click=${() => edit(one)}>${t("Edit")}</button>` : nothing}
         ${canInvite && (!one.operator || one.logins.length) ? html`<button class="danger" aria-label=${t("Revoke {name}", { name: one.user })} @click=${() => remove(one)}>${t("Revoke")}</button>` : nothing}</div>
     </div>`;
     return html`<section class="card">
