@@ -104,6 +104,7 @@ def test_an_exception_names_the_controls_that_it_disables(home):
     assert "use home.weeks.heater" not in losses(home, "eva"), "nothing follows that week"
     follow(home, remedy)
     assert named(home, "eva") == refused(home, "eva") == set()
+    assert "home.away" not in bar(home, "home.attic --except home.away")
 
 
 def test_a_loss_that_was_meant_is_not_a_problem(home):

@@ -11,6 +11,7 @@ from urllib.parse import quote, urlsplit
 
 from kvnode.cli.arguments.rows import checked_user_name
 from kvnode.cli.errors import usage
+from kvnode.cli.trust.access import role_warnings as role_warnings
 from kvnode.client.points import load_subtree
 from kvnode.data.clock import SYSTEM
 from kvnode.data.text.spelling import did_you_mean

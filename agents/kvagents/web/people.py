@@ -41,8 +41,7 @@ class _Role(msgspec.Struct):
 
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET users``: the data behind ``kv user list``."""
-    from kvnode.building.access.losses import losses_row
-    from kvnode.cli.trust.access import read_access, read_losses
+    from kvnode.cli.trust.access import losses_row, read_access, read_losses
 
     await check_operator(visitor)
     trust = await visitor.kv.trust.get()

@@ -66,8 +66,24 @@ class _Control(NamedTuple):
     """True if the client writes to each member itself."""
 
 
+class _Snapshot(Household):
+    """A household whose statuses do not change, so that their effects are parsed once for all controls."""
+
+    def __init__(self, household: Household) -> None:
+        super().__init__(household.points)
+        self._effects: Final = list(household.effects())
+        self._openings: Final = list(household.published_openings())
+
+    def effects(self) -> Iterator[Effect]:
+        return iter(self._effects)
+
+    def published_openings(self) -> Iterator[Effect]:
+        return iter(self._openings)
+
+
 def losses_of(trust: TrustSet, household: Household, users: Iterable[str], now_s: float) -> dict[Loss, list[str]]:
     """Return the losses of these users, each with those who suffer it."""
+    household = _Snapshot(household)
     controls: list[_Control] | None = None
     by_terms: dict[object, list[Loss]] = {}
     sufferers: dict[Loss, list[str]] = {}
@@ -89,11 +105,6 @@ def losses_of(trust: TrustSet, household: Household, users: Iterable[str], now_s
 def described(losses: Mapping[Loss, Sequence[str]]) -> list[str]:
     """Return a line for each loss."""
     return [f"{', '.join(users)} {loss}; to mend that, {loss.remedy}" for loss, users in losses.items()]
-
-
-def losses_row(losses: Mapping[Loss, Sequence[str]], user: str) -> dict[str, Any]:
-    """Return the field that adds a user's losses to their row in the list of access."""
-    return {"cannot": [loss.row() for loss, users in losses.items() if user in users]}
 
 
 def _single_controls(household: Household) -> Iterator[_Control]:
@@ -166,10 +177,10 @@ class _Search:
         refused = []
         in_the_way = []
         for attempt in control.attempts:
-            found = self._obstacles(rights, control, attempt)
-            if found and not any(self._is_own_limit(control, obstacle) for obstacle in found):
+            met = self._obstacles(rights, control, attempt)
+            if met and not any(self._is_own_limit(control, obstacle) for obstacle in met):
                 refused.append(attempt)
-                in_the_way += found
+                in_the_way += met
         if not refused:
             return None
         barred = {obstacle.device.path for obstacle in in_the_way}
@@ -184,15 +195,15 @@ class _Search:
 
     def _obstacles(self, rights: Rights, control: _Control, attempt: _Attempt) -> list[Obstacle]:
         household = self._household
-        found: list[Obstacle] = []
+        met: list[Obstacle] = []
         for chain in attempt.chains:
             write = chain[0]
             if control.is_group and not rights.may(write.path, WRITE):
                 devices = household.affected_by(write.path)[:1]
-                found += [Obstacle(write, device, f"write {write.path}") for device in devices]
+                met += [Obstacle(write, device, f"write {write.path}") for device in devices]
             elif rights.depends_on_devices:
-                found += obstacles(household, rights, chain)
-        return found
+                met += obstacles(household, rights, chain)
+        return met
 
     def _is_own_limit(self, control: _Control, obstacle: Obstacle) -> bool:
         """Return True if the control itself is not for this user, like a lock for a child."""

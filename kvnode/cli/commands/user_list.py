@@ -29,8 +29,8 @@ async def list_(console: Console) -> None:
 
     --format json adds the rights of agents.
     """
-    from kvnode.building.access.losses import described, losses_row
-    from kvnode.cli.trust.access import read_access, read_losses
+    from kvnode.building.access.losses import described
+    from kvnode.cli.trust.access import losses_row, read_access, read_losses
 
     async with console.session() as link:
         trust = await held_by(link)

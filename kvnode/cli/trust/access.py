@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -51,6 +51,11 @@ async def read_access(client: Client, trust: TrustSet) -> AccessList:
 async def read_losses(client: Client, trust: TrustSet) -> dict[Loss, list[str]]:
     """Find what each user appears to have but cannot use, as far as the client may see the devices."""
     return losses_of(trust, await read_household(client), trust.names(USER), SYSTEM.now().timestamp())
+
+
+def losses_row(losses: Mapping[Loss, Sequence[str]], user: str) -> dict[str, Any]:
+    """Return the field that adds a user's losses to their row in the list of access."""
+    return {"cannot": [loss.row() for loss, users in losses.items() if user in users]}
 
 
 def warn_of_losses(trust: TrustSet, household: Household, name: str) -> None:
