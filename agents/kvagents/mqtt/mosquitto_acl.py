@@ -8,8 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kvagents.mqtt.session.topics import fits, parse_filter
-from kvagents.mqtt.tree.paths import TYPED, path_of
-from kvnode.core.path import Path
+from kvagents.mqtt.tree.grants import pattern_of
 
 _RULE: Final = re.compile(r"(topic|pattern)\s+(?:(read|write|readwrite|deny)\s+)?(.+)")
 
@@ -97,7 +96,7 @@ def read_acl(text: str) -> tuple[list[str], list[tuple[str, str]]]:
             continue
         try:
             for name, access, topic in _rules_of(line, current, list(rules)):
-                rules[name].append((access, _pattern(topic)))
+                rules[name].append((access, pattern_of(topic)))
         except ValueError as error:
             left.append((line, str(error)))
     return [command for name, own in rules.items() for command in _commands(name, own)], left
@@ -115,15 +114,6 @@ def _rules_of(line: str, current: list[str], everyone: list[str]) -> Iterator[tu
         raise ValueError("the file names no user for this rule")
     for name in names:
         yield name, access, topic.replace("%u", name) if is_pattern else topic
-
-
-def _pattern(topic: str) -> str:
-    """Return the path pattern for a topic filter. Raises ValueError."""
-    parse_filter(topic)
-    path = path_of(topic)
-    if topic.startswith(TYPED) and path[0] in ("+", "#"):
-        raise ValueError("this would also cover agent and mqtt; name a branch of the tree")
-    return ".".join(str(element if element in ("+", "#") else Path((element,))) for element in path)
 
 
 def _commands(name: str, rules: list[tuple[str, str]]) -> Iterator[str]:

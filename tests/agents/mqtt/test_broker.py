@@ -23,6 +23,7 @@ from kvagents.mqtt.codec import (
     encode,
 )
 from kvagents.mqtt.session import Limits
+from kvagents.mqtt.tree.grants import how_to_allow
 from tests.agents.mqtt.peer import Peer, memory_broker
 
 
@@ -312,6 +313,30 @@ def test_users_hear_what_they_may_in_all_ways() -> None:
     for peer, expected in ((one, ["x"]), (other, [])):
         peer.subscribe("a/kept")
         assert peer.payloads() == expected
+
+
+def test_a_subscription_without_the_right_is_reported_until_that_is_granted() -> None:
+    broker, _ = memory_broker(wants_login=True)
+    broker.access = Rights()
+    said: list[str] = []
+    broker.on_denied = lambda client, why: said.append(why)
+    broker.on_allowed = said.append
+    broker.how_to_allow = how_to_allow
+    plug, sender = Peer(broker), Peer(broker)
+    let_in(plug, Connect(5, "fan"), "plug")
+    let_in(sender, Connect(5, ""), "cmnd")
+    plug.subscribe("#", "$share/g/cmnd/plug.1/#")
+    for topic in ("cmnd/plug.1/POWER", "cmnd/plug.1/POWER", "cmnd/other"):
+        sender.publish(topic, "on")
+    denial = "plug may not read all of cmnd/plug.1/#"
+    remedy = "; to allow it: kv grant plug read 'mqtt.cmnd.plug:.1.#'"
+    assert said == [denial + remedy, f"{denial}, so it did not get a message to cmnd/plug.1/POWER{remedy}"]
+    said.clear()
+    broker.access = None
+    broker.review(lambda user: False)
+    broker.access = Rights()
+    broker.review(lambda user: False)
+    assert said == ["fan", denial + remedy]
 
 
 def test_a_session_is_for_its_user_only() -> None:

@@ -87,6 +87,8 @@ class Report(Watcher):
         """The codes of errors that leave the values of their entry as good as they were."""
         self.grantee = ""
         """The user or group that holds the agent's grants; empty without a login."""
+        self.explanations: Final[dict[Path, str]] = {}
+        """The likely causes that are added to the errors at these paths."""
         self.facts: Mapping[str, Any] = {}
         """Extra fields of the status entry."""
 
@@ -98,6 +100,8 @@ class Report(Watcher):
         """Count a failure, and log it if it is new. The count of a long outage is written with the next status."""
         if self.grantee and (denied := _DENIED.search(message)):
             message += f"; to allow it: kv grant {shlex.join([self.grantee, *denied.groups()])}"
+        if path in self.explanations:
+            message += f"; {self.explanations[path]}"
         if is_loss(code, severity):
             self.liveness.lost(path)
         if owner == BINDING:

@@ -144,10 +144,12 @@ class BrokerReporter:
         if self.refusals.message(SYSTEM.steady()) != self._login_error:
             self._report_logins()
 
-    def mended(self, client: str) -> None:
-        """Close a client's error, since what was refused has now been accepted."""
+    def mended(self, client: str, *, only: str | None = None) -> None:
+        """Close a client's error, or `only` one with this code, since what was refused has now been accepted."""
         place = self._root / ("client", _name_of(client))
-        if self._reporter is not None and place in self._reporter.book:
+        if self._reporter is None or place not in self._reporter.book:
+            return
+        if only in (None, self._reporter.book[place].code):
             self._reported.pop((_name_of(client), self._reporter.book[place].code), None)
             self._reporter.works(place)
 

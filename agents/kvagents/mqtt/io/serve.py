@@ -18,6 +18,7 @@ from anyio.abc import TaskStatus
 from kvagents.framework import CannotServe, report_health
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
+from kvagents.mqtt.tree.grants import how_to_allow
 from kvagents.mqtt.tree.paths import EXACT
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
@@ -93,6 +94,7 @@ class Parts:
         self._upstream: Final = upstream
         self.outbox: Final = upstream.outbox
         self.broker.on_denied = lambda client, why: self._problem(client, "not_authorized", why)
+        self.broker.how_to_allow = how_to_allow
         self.server: Final = Server(self.broker, clock, login)
         self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
@@ -101,6 +103,7 @@ class Parts:
         self.server.on_login = self.report.on_login
         self.server.on_secret_changed = self.report.refusals.secret_changed
         upstream.admission.mended = self.report.mended
+        self.broker.on_allowed = lambda client: self.report.mended(client, only="not_authorized")
         self.broker.on_unexpected_tls = self.report.unexpected_tls
         self.broker.on_dropped = self.report.dropped
         self.broker.on_admitted = self.report.admitted

@@ -16,11 +16,13 @@ from .limits import NEVER, Limits
 from .message import Message
 from .replay import DueSubscription
 from .session import PUBREC, Granted, Session
-from .topics import Filter, FilterError, FilterIndex, parse_filter
+from .topics import Filter, FilterError, FilterIndex, fits, parse_filter
 from .upstream import Access, TopicRules, Upstream
 
 _MAX_ROUTES: Final = 50_000
 """Maximum number of topics in the route cache."""
+_REPORT_EVERY_S: Final = 10.0
+"""Minimum interval between searches for the subscribers from whom a topic is withheld."""
 
 
 class Group:
@@ -43,11 +45,12 @@ class Group:
 class _Route:
     """The recipients for a topic: one copy per client, with the highest QoS and all identifiers."""
 
-    __slots__ = ("groups", "has_no_local", "plain")
+    __slots__ = ("groups", "has_no_local", "next_report", "plain")
 
     def __init__(self, found: Iterable[tuple[Any, Granted | Group]]) -> None:
         self.groups: list[Group] = []
         self.has_no_local = False
+        self.next_report = 0.0
         merged: dict[Session, Granted] = {}
         for owner, value in found:
             if isinstance(value, Group):
@@ -90,6 +93,10 @@ class Broker:
         """Called for each new subscription."""
         self.on_denied: Callable[[str, str], None] = lambda client, why: None
         """Called for a will or a subscription for which a client lacks the right."""
+        self.on_allowed: Callable[[str], None] = lambda client: None
+        """Called for a client that has got the rights for all its subscriptions."""
+        self.how_to_allow: Callable[[str, str, str], str] = lambda user, mode, topic: ""
+        """Returns the end of a denial's message, which names the remedy."""
         self.on_unexpected_tls: Callable[[str], None] = lambda peer: None
         """Called for a client that begins a TLS handshake at a port without TLS."""
         self.on_dropped: Callable[[Drop], None] = lambda drop: None
@@ -101,6 +108,8 @@ class Broker:
         self._filters: FilterIndex[Granted | Group] = FilterIndex()
         self._groups: dict[str, Group] = {}
         self._routes: dict[str, _Route] = {}
+        self._deprived: Final[set[Session]] = set()
+        """The sessions that have a subscription without the right to it."""
 
     # -- for the driver ----------------------------------------------------------------------------------------
 
@@ -226,6 +235,8 @@ class Broker:
         for session in list(self.sessions.values()):
             if is_removed(session.user):
                 self.end_session(session.client_id, Reason.NOT_AUTHORIZED, "the login was withdrawn")
+            else:
+                self._review_subscriptions(session)
 
     def may_leave_will(self, connection: Connection) -> bool:
         """Return True if a client has a will, and the right to it. As in mosquitto, an ACL lets it in without."""
@@ -239,6 +250,7 @@ class Broker:
     def _end_session(self, session: Session) -> None:
         if self.sessions.get(session.client_id) is session:
             del self.sessions[session.client_id]
+        self._deprived.discard(session)
         for text in list(session.filters):
             self._drop(session, text)
 
@@ -269,10 +281,38 @@ class Broker:
             self.add(session, wanted.filter, parsed, granted)
             reasons.append(wanted.qos)
             if self._lacks_right(session.user, parsed):
-                self.on_denied(session.client_id, f"{session.user} may not read all of {wanted.filter[:200]}")
+                self._report_subscription(session, parsed)
             if not parsed.group and _wants_retained(wanted, is_new):
                 self._replay_later(connection, parsed, granted)
         return Suback(packet.packet_id, tuple(reasons))
+
+    def _review_subscriptions(self, session: Session) -> None:
+        """Report a client that has lost a right that it needs, or has got the last one."""
+        lacking = self._lacking_filters(session)
+        if lacking and session not in self._deprived:
+            self._report_subscription(session, lacking[0])
+        elif not lacking and session in self._deprived:
+            self._deprived.remove(session)
+            self.on_allowed(session.client_id)
+
+    def _lacking_filters(self, session: Session) -> list[Filter]:
+        return [wanted for wanted in map(parse_filter, session.filters) if self._lacks_right(session.user, wanted)]
+
+    def _report_subscription(self, session: Session, wanted: Filter, consequence: str = "") -> None:
+        self._deprived.add(session)
+        topics = "/".join(wanted.levels)
+        remedy = self.how_to_allow(session.user, "read", topics)
+        self.on_denied(session.client_id, f"{session.user} may not read all of {topics[:200]}{consequence}{remedy}")
+
+    def _report_withheld(self, route: _Route, topic: str) -> None:
+        """Report the subscriptions that miss a message. The error from when they were made may have closed."""
+        route.next_report = self.now + _REPORT_EVERY_S
+        members = (session for group in route.groups for session in group.members)
+        for session in dict.fromkeys([*(recipient[0] for recipient in route.plain), *members]):
+            if session in self._deprived and not self._may_read(session, topic):
+                for wanted in self._lacking_filters(session):
+                    if fits(wanted.levels, topic):
+                        self._report_subscription(session, wanted, f", so it did not get a message to {topic[:200]}")
 
     def _lacks_right(self, user: str, wanted: Filter) -> bool:
         """Return True if a subscription is likely to miss what it is meant for.
@@ -449,6 +489,8 @@ class Broker:
 
     def _allowed(self, route: _Route, topic: str) -> list[tuple[Session, int, bool, bool, bytes]]:
         """Restrict a route to the recipients that may read this topic."""
+        if self._deprived and self.now >= route.next_report:
+            self._report_withheld(route, topic)
         return [found for found in route.plain if self._may_read(found[0], topic)]
 
     def _route_without_echo(self, message: Message) -> _Route:

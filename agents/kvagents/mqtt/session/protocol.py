@@ -130,7 +130,8 @@ class ClientProtocol(Connection):
         """Accept the client as `user`, unless it may not publish its will or another user holds its client id."""
         access, will = self.broker.access, packet.will
         if access is not None and will is not None and not access.may_leave(user, will.topic, will.payload):
-            self.broker.on_denied(packet.client_id, f"{user} cannot connect: it may not write its will to {will.topic}")
+            why = f"{user} cannot connect: it may not write its will to {will.topic}"
+            self.broker.on_denied(packet.client_id, why + self.broker.how_to_allow(user, "write", will.topic))
             self.is_fault_reported = True
             self.refuse(Reason.NOT_AUTHORIZED, f"{user} may not publish the will")
             return

@@ -13,6 +13,7 @@ from kvnode.data.lateness import TOO_LATE_S, delayed
 
 from .admission import Admission, Denied
 from .authors import deletion_marks
+from .grants import how_to_allow
 from .held import IncomingMessage
 from .lanes import Sent
 from .large import LARGEST_VALUE, PARTS
@@ -98,7 +99,10 @@ class Publisher:
         typed = self._view.typed
         is_will = item.present is None
         if not is_will and not self._state.broker.may(item.user, message.source, message.topic, write=True):
-            raise Denied(f"{item.user or 'this client'} may not write there")
+            access = self._state.broker.access
+            lacks_grant = access is not None and not access.may(item.user, message.topic, write=True)
+            remedy = how_to_allow(item.user, "write", message.topic) if lacks_grant else ""
+            raise Denied(f"{item.user or 'this client'} may not write there{remedy}")
         if not message.payload and message.retain and typed.is_foreign(path):
             why = f"{path} was kept, because it is not an MQTT message"
             self._admission.problem(message.source, "not_cleared", why)
