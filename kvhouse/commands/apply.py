@@ -72,6 +72,7 @@ async def apply(
     from kvhouse.planning.changes import summary
     from kvhouse.runtime import readiness
     from kvhouse.trial.ending import turn_off_automations
+    from kvnode.cli.halfway import halfway
     from kvnode.cli.trust.admin import administering
     from kvnode.cli.trust.admission import invite_host
 
@@ -93,7 +94,8 @@ async def apply(
             before = await readiness.acknowledgement(link.client, link.client.node)
         found.fingerprints = agreeing.fingerprints(folder, found.checked.house, found.recorded)
         await turn_off_automations(link, found, folder, yes=yes)
-        await applying.apply(link, found, again=before is not None)
+        with halfway():
+            await applying.apply(link, found, again=before is not None)
         if found.size and out.human:
             out.line(f"applied: {summary(found.signs, is_done=True)}", flush=True)
         if before is not None:

@@ -58,11 +58,14 @@ async def _hand_over(
     with the token of the hass agent or of the house in DIR.
     """
     from kvhouse.trial.handing import RunningTrial
+    from kvnode.cli.halfway import halfway
 
     overridden_by("--leave-automations", "--force")
     async with console.session() as link:
         running = await RunningTrial.read(link, None if leave_automations else folder)
-        _show(console, "handed over", await running.hand_over(subject, yes=yes, force=force))
+        with halfway():
+            handed_over = await running.hand_over(subject, yes=yes, force=force)
+        _show(console, "handed over", handed_over)
 
 
 @trial.subcommand(

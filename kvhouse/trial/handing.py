@@ -27,6 +27,7 @@ from kvhouse.trial.planning import by_reason, not_started
 from kvhouse.trial.subjects import Subjects, name_of
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.halfway import halfway, step
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
@@ -104,13 +105,14 @@ class RunningTrial:
                 complain(line)
             ask_first("hand over?", yes=yes)
             if login is not None and running:
-                await automations.switch(login, list(running.values()), on=False)
+                with step(f"turning off {', '.join(running.values())} in Home Assistant"):
+                    await automations.switch(login, list(running.values()), on=False)
         waiting = list(filter(HouseTrial.of(self.entries).holds_back, rules))
         devices_only = [hand_over.devices_only() for hand_over in wanted if hand_over.of in waiting]
-        for step in filter(None, (devices_only, wanted)):
-            await self._write(
-                [Put(places.get(hand_over.of, TRIAL / hand_over.of), hand_over.value()) for hand_over in step]
-            )
+        for doing, stage in {"handing over the devices": devices_only, "completing the hand-over": wanted}.items():
+            if stage:
+                writes = [Put(places.get(hand_over.of, TRIAL / hand_over.of), hand_over.value()) for hand_over in stage]
+                await self._write(writes, doing)
         return wanted
 
     def _consequences(self, wanted: Sequence[HandOver]) -> Iterator[str]:
@@ -156,16 +158,20 @@ class RunningTrial:
             complain(f"{automation} {'stays off' if login is None else 'will be turned on'} in Home Assistant")
         ask_first("take back?", yes=yes)
         # A rule that stops in the middle of a run still needs its devices, to undo what it has begun.
-        await self._write([Put(entry, hand_over.devices_only().value()) for entry, hand_over in ending.items()])
-        await self._write([Del(entry) for entry in ending])
+        with halfway() as work:
+            if login is not None:
+                work.advice += f"; if nothing is left to take back, turn on {', '.join(turned_off)} yourself"
+            devices_only = [Put(entry, hand_over.devices_only().value()) for entry, hand_over in ending.items()]
+            await self._write(devices_only, "stopping the rules")
+            await self._write([Del(entry) for entry in ending], "taking back the devices")
         if login is not None:
             with _asking_home_assistant(f"it was taken back, but turn on {', '.join(turned_off)} yourself"):
                 await automations.switch(login, turned_off, on=True)
         return list(ending.values())
 
-    async def _write(self, writes: list[Put | Del]) -> None:
+    async def _write(self, writes: Sequence[Put | Del], doing: str) -> None:
         """Write hand-overs, and wait until the running agents follow them."""
-        with self.link.limit():
+        with step(doing), self.link.limit():
             await self.link.client.batch(writes)
         deadline = anyio.current_time() + FOLLOW_S
         while behind := await self._agents_behind():

@@ -35,6 +35,7 @@ import msgspec
 from kvhouse.files import folder_note
 from kvhouse.host.hosts import SOCKETS, Layout
 from kvnode.cli.errors import CliError, complain, usage
+from kvnode.cli.halfway import halfway, portion
 from kvnode.cli.trust.key_files import admin_folder
 from kvnode.cli.trust.owner_link import link_file, page_of_link
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
@@ -273,6 +274,22 @@ def _unpack(source: FilePath, scratch: FilePath) -> dict[str, int]:
     return {name: mode for name, mode in modes.items() if "/" in name}
 
 
+def _copy_out(source: FilePath, target: FilePath, mode: int) -> None:
+    """Write a new file whole or not at all, since a partial one would stop the next restore."""
+    for folder in reversed(target.parents):
+        make_private_folder(folder)
+    descriptor = new_file(str(target))
+    try:
+        with os.fdopen(descriptor, "wb") as out, source.open("rb") as data:
+            shutil.copyfileobj(data, out)
+            out.flush()
+            os.fchmod(out.fileno(), mode & 0o755)
+            os.fsync(out.fileno())
+    except BaseException:
+        target.unlink()
+        raise
+
+
 def restore_backup(source: FilePath, folders: Mapping[str, FilePath], scratch: FilePath) -> None:
     """Restore a backup to a host without a store. No file is overwritten. Raises CliError."""
     modes, targets = _unpack(source, scratch), {}
@@ -283,14 +300,10 @@ def restore_backup(source: FilePath, folders: Mapping[str, FilePath], scratch: F
             targets[name] = target
         elif _checksum(target) != _checksum(scratch / name):
             raise usage(f"{target} exists and differs from the backup; move it away; nothing was restored")
-    for name, target in targets.items():
-        for folder in reversed(target.parents):
-            make_private_folder(folder)
-        with os.fdopen(new_file(str(target)), "wb") as out, (scratch / name).open("rb") as data:
-            shutil.copyfileobj(data, out)
-            out.flush()
-            os.fchmod(out.fileno(), modes[name] & 0o755)
-            os.fsync(out.fileno())
-        if name.startswith("etc/"):  # services read these as other users
-            target.parent.chmod(0o755)
-    restore(str(scratch / STORE), str(folders["node"]))  # last, so that an interrupted restore can be repeated
+    with halfway():
+        for name, target in targets.items():
+            with portion("restoring", 1, "file", last=target):
+                _copy_out(scratch / name, target, modes[name])
+            if name.startswith("etc/"):  # services read these as other users
+                target.parent.chmod(0o755)
+        restore(str(scratch / STORE), str(folders["node"]))  # last, so that an interrupted restore can be repeated

@@ -36,7 +36,8 @@ class Exit(IntEnum):
 EXIT_MEANING: Final = {
     Exit.OK: "success",
     Exit.NOT_FOUND: "the value does not exist, or the tested condition is false",
-    Exit.USAGE: "the command line, a value or an input file is invalid; nothing was sent",
+    Exit.USAGE: "the command line, a value or an input file is invalid; nothing was sent, unless the command says "
+    "what it has done",
     Exit.UNREACHABLE: "no node could be reached, or none answered in time; with kv onewire scan, no owserver",
     Exit.REFUSED: "the node refused the request: a failed compare-and-set, an exceeded limit or a conflict; or a "
     "device did not carry out a command",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from contextlib import aclosing
+from contextlib import AbstractContextManager, aclosing, nullcontext
 from typing import Final
 
 from kvnode.core.path import Path
@@ -42,16 +42,16 @@ async def delete_listed(
     ack: str,
     timeout_s: float,
     author: str | None = None,
-    on_batch: Callable[[list[Reading]], None] | None = None,
+    around: Callable[[list[Reading]], AbstractContextManager[object]] = nullcontext,
 ) -> int:
-    """Delete the `rows` of a listing of `top`, and return their number. `on_batch` gets each batch that is done."""
+    """Delete the `rows` of a listing of `top`, and return their number. Each batch is deleted within `around`."""
     count = 0
     async with aclosing(_batches(rows, top)) as batches:
         async for readings in batches:
-            await client.batch([Del(reading.path) for reading in readings], ack=ack, timeout=timeout_s, author=author)
+            with around(readings):
+                deletes = [Del(reading.path) for reading in readings]
+                await client.batch(deletes, ack=ack, timeout=timeout_s, author=author)
             count += len(readings)
-            if on_batch is not None:
-                on_batch(readings)
     return count
 
 

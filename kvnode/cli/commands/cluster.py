@@ -240,6 +240,7 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
 
     --stolen lists the secrets that a thief may have learned from it, and how to replace them.
     """
+    from kvnode.cli.halfway import halfway, step
     from kvnode.cli.trust.access import unaware_hosts
     from kvnode.cli.trust.removed_host import admin_keys_on, forget_host
     from kvnode.cli.trust.stolen_host import exposed_secrets, passwords_in
@@ -253,19 +254,21 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
             raise usage(f"{name} cannot remove itself; connect to another node with --node")
         with link.limit():
             machine = (await _record_of(link, name)).get("host")
-        await admin.sign(NODE, name, None)
         users = {user: admin.trust.value(USER, user) or {} for user in admin.trust.names(USER)}
-        for user in (user for user, value in users.items() if value.get("host") == name):
-            await admin.sign(USER, user, None)
-            complain(f"removed the user {user}, whose key is on {name}")
+        local = [user for user, value in users.items() if value.get("host") == name]
         elsewhere = [user for user, value in users.items() if "key" in value and "host" not in value]
-        with link.limit():
-            try:
-                await link.client.retire(name)
-            except KvError as error:
-                if error.code != "not_found":  # a partial replica that has never written has no record
-                    complain(f"{name} was removed but not retired ({error}); run kv node retire {name}")
-            unaware = await unaware_hosts(link.client, admin.trust)
+        with halfway(f"once kv cluster members shows it as no longer admitted, run kv node retire {name}"):
+            with step(f"removing {name}"):
+                await admin.sign_together([(NODE, name, None), *((USER, user, None) for user in local)])
+            for user in local:
+                complain(f"removed the user {user}, whose key is on {name}")
+            with link.limit():
+                try:
+                    await link.client.retire(name)
+                except KvError as error:
+                    if error.code != "not_found":  # a partial replica that has never written has no record
+                        complain(f"{name} was removed but not retired ({error}); run kv node retire {name}")
+                unaware = await unaware_hosts(link.client, admin.trust)
         secrets = await exposed_secrets(link.client, admin.trust, name) if stolen else []
         logins = list(map(" ".join, passwords_in(admin.trust))) if stolen else []
         try:

@@ -10,6 +10,7 @@ import asyncclick as click
 from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.checks.loaded_entries import LoadedEntries
 from kvnode.cli.console import Console
+from kvnode.cli.halfway import halfway
 from kvnode.cli.inputs.lines import Item
 from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.text import printable
@@ -47,7 +48,7 @@ async def write_values(
 
     loaded = LoadedEntries()
     async with console.session() as link:
-        with Progress(counts.paths) as progress:
+        with halfway(), Progress(counts.paths) as progress:
             await write_items(link, loaded.noting(items()), counts, ack, advance, refused)
         await loaded.report(link)
     return counts

@@ -24,6 +24,7 @@ from kvnode.cli.connecting.session import WRITE_GRACE_S, CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.entries.loaded_counters import LoadedCounters
 from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.halfway import AGAIN, halfway, portion
 from kvnode.cli.inputs.file_rows import rows_of
 from kvnode.cli.inputs.lines import Item, item_of, opened, record_of
 from kvnode.cli.output.progress import Progress
@@ -69,7 +70,8 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
     Values that differ are written as new changes. Nothing is deleted. --versions restores the versions themselves, with
     their original dots; it needs a dump made with --records.
 
-    From a pipe, lines are written as they arrive, so one kv load - can serve a long-running script.
+    A file is checked first, so a malformed line means that nothing is written. From a pipe, lines are written as they
+    arrive, so one kv load - can serve a long-running script. A load that stops halfway says what it has written.
     """
     out = console.output()
     counts = Counts()
@@ -78,20 +80,28 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
     with opened(file) as (fd, name):
         size = os.fstat(fd).st_size if stat.S_ISREG(os.fstat(fd).st_mode) else None
         async with console.session() as link:
-            with Progress(size) as progress:
-                lines = rows_of(fd, name)
+            advice = AGAIN if size is not None else "send the remaining lines again"
+            with halfway(advice), Progress(size) as progress:
+
+                def position() -> int:
+                    return 0 if size is None else os.lseek(fd, 0, os.SEEK_CUR)
 
                 def told() -> None:
-                    at = 0 if size is None else os.lseek(fd, 0, os.SEEK_CUR)
-                    progress.show(f"{counts.paths} paths read, {counts.written} written", at)
+                    progress.show(f"{counts.paths} paths read, {counts.written} written", position())
+
+                def check(where: str, row: dict[str, Any]) -> None:
+                    (record_of if versions else item_of)(where, row)
+                    if size is not None:
+                        progress.show("checking", position())
 
                 if versions:
-                    await _load_versions(link, lines, counts, told)
+                    await _load_versions(link, rows_of(fd, name, check=check), counts, told)
                 elif size is None:
                     batch = _Batch(link, counts, ack, told)
-                    await _stream(loaded.noting(_items(rows_of(fd, name, batch.flush), counts, slashes)), batch)
+                    await _stream(loaded.noting(_items(rows_of(fd, name, batch.flush, check), counts, slashes)), batch)
                 else:
-                    await write_items(link, loaded.noting(_items(lines, counts, slashes)), counts, ack, told)
+                    items = _items(rows_of(fd, name, check=check), counts, slashes)
+                    await write_items(link, loaded.noting(items), counts, ack, told)
             await loaded.report(link)
     out.one(asdict(counts), lambda: _summary(counts, versions))
     if slashes and out.human:
@@ -233,14 +243,14 @@ async def _refused(link: CommandSession, writes: list[Put | Del], ack: str) -> t
     """Write the items atomically, or return the path that the node refuses and the reason."""
     from kvnode.client import Refused
 
-    with link.limit(extra_s=WRITE_GRACE_S):
-        try:
+    try:
+        with portion("writing", len(writes), "value", last=writes[-1].path), link.limit(extra_s=WRITE_GRACE_S):
             await link.client.batch(writes, ack=ack, timeout=link.timeout_s)
-        except Refused as exc:
-            path = exc.fields.get("path")
-            if not isinstance(path, str):
-                raise
-            return Path.parse(path), exc
+    except Refused as exc:
+        path = exc.fields.get("path")
+        if not isinstance(path, str):
+            raise
+        return Path.parse(path), exc
     return None
 
 
@@ -269,7 +279,7 @@ async def _load_versions(
     size = 0
 
     async def hand_over() -> None:
-        with link.limit():
+        with portion("loading", len(batch), "path"), link.limit():
             counts.written += await link.client.load(batch)
         told()
 

@@ -17,6 +17,7 @@ from kvnode.cli.entries.counter_hints import warn_of_partial_reset
 from kvnode.cli.entries.readings import readings
 from kvnode.cli.entries.writing import print_unacked
 from kvnode.cli.errors import CliError, Exit, reported, usage
+from kvnode.cli.halfway import halfway, portion
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, PathError
 from kvnode.data.text.plural import counted
@@ -61,7 +62,11 @@ async def move(console: Console, source: Path, dest: Path, force: bool, ack: str
             written = {Path(write.path): write.value for write in writes if isinstance(write, Put)}
             await warn_of_edit(link, written, sources - written.keys())
         try:
-            with link.limit(extra_s=WRITE_GRACE_S):
+            with (
+                halfway(f"kv list {dest} shows whether they have arrived"),
+                portion("moving", len(sources), "value"),
+                link.limit(extra_s=WRITE_GRACE_S),
+            ):
                 await link.client.batch(writes, ack=ack, timeout=link.timeout_s)
         except CasFailed as error:
             path = Path.parse(error.fields["path"])

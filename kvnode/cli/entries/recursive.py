@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.entries.counter_hints import warn_of_partial_reset
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.render import Output
 from kvnode.core.path import Path
@@ -24,6 +26,7 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
 
     Raises CliError if there is nothing to delete or the user declines. If it ends early, it says how far it got.
     """
+    from kvnode.cli.halfway import halfway
     from kvnode.client.subtrees import delete_listed, is_spared
 
     link.warn_if_behind()
@@ -37,17 +40,11 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
             raise _nothing_at(path)
         _ask(path, total)
     tally = _Tally(Progress(total))
-    try:
-        async with link.client.tree(path, keys=True) as rows:
-            with tally.progress:
-                await delete_listed(
-                    link.client, path, link.each(rows), ack=ack, timeout_s=link.timeout_s, on_batch=tally.add
-                )
-    except BaseException:
-        if tally.deleted:
-            values = counted(tally.deleted, "value")
-            complain(f"stopped after deleting {values}, up to {tally.last}; run it again for the rest")
-        raise
+    async with link.client.tree(path, keys=True) as rows:
+        with halfway(), tally.progress:
+            await delete_listed(
+                link.client, path, link.each(rows), ack=ack, timeout_s=link.timeout_s, around=tally.deleting
+            )
     if not tally.deleted:
         raise _nothing_at(path)
     if tally.has_counter:
@@ -63,13 +60,16 @@ class _Tally:
     progress: Progress
     deleted: int = 0
     batches: int = 0
-    last: Path | None = None
     has_counter: bool = False
 
-    def add(self, batch: list[Reading]) -> None:
+    @contextmanager
+    def deleting(self, batch: list[Reading]) -> Iterator[None]:
+        from kvnode.cli.halfway import portion
+
+        with portion("deleting", len(batch), "value", last=batch[-1].path):
+            yield
         self.deleted += len(batch)
         self.batches += 1
-        self.last = batch[-1].path
         self.has_counter |= any(reading.is_counter for reading in batch)
         self.progress.show(f"{counted(self.deleted, 'value')} deleted", self.deleted)
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import AsyncIterator, Iterator
+import stat
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import Any, Final
 
 from kvnode.cli.errors import CliError, usage
@@ -30,26 +31,55 @@ _YAML: Final = re.compile(r"\s*(- |---|path:|#|\S+\.\S+:\s)")
 
 Line = tuple[int, str]
 Row = tuple[str, dict[str, Any]]
+Check = Callable[[str, dict[str, Any]], object]
+"""Gets the location and the object of a row, and raises CliError if that is invalid."""
 
 
-async def rows_of(fd: int, name: str, drained: Drained | None = None) -> AsyncIterator[Row]:
-    """Yield the location (for messages) and object of each row that has a path. Raises CliError."""
+async def rows_of(fd: int, name: str, drained: Drained | None = None, check: Check | None = None) -> AsyncIterator[Row]:
+    """Yield the location (for messages) and object of each row that has a path. Raises CliError.
+
+    `check` gets each row before the first is yielded, so a file of lines is read twice. The lines of a pipe cannot
+    wait for its end, and are checked one by one.
+    """
+    start = os.lseek(fd, 0, os.SEEK_CUR) if stat.S_ISREG(os.fstat(fd).st_mode) else None
     lines = read_lines(fd, name, drained)
     first = await anext(lines, None)
     if first is None:
         return
     around = _OF_LIST if first[1].lstrip().startswith("[") else _BLANK
-    found = _by_line(first, lines, name, around) if _is_json(first[1].strip(around)) else _document(first, lines, name)
-    async for where, row in found:
-        if _is_by_path(row):
+    if not _is_json(first[1].strip(around)):
+        items = [item async for item in _document(first, lines, name)]
+        for row in _checked(items, name, check):
+            yield row
+        return
+    if check is None or start is None:
+        async for item in _by_line(first, lines, name, around):
+            for row in _checked([item], name, check):
+                yield row
+        return
+    async for item in _by_line(first, lines, name, around):
+        _checked([item], name, check)
+    os.lseek(fd, start, os.SEEK_SET)
+    async for row in rows_of(fd, name, drained):
+        yield row
+
+
+def _checked(items: Iterable[tuple[str, Any]], name: str, check: Check | None) -> list[Row]:
+    """Return the rows in these items of a file, if all are valid. Raises CliError."""
+    rows: list[Row] = []
+    for where, item in items:
+        if _is_by_path(item):
             if os.path.basename(name).startswith("secrets."):  # its host names look like paths
                 raise usage(f"{name}: secrets do not belong in the tree, where they would be copied to every node")
-            for path, value in row.items():
-                yield f"{name}, {path}", {"path": path, "value": value}
-        elif not _is_row(row):
+            rows += [(f"{name}, {path}", {"path": path, "value": value}) for path, value in item.items()]
+        elif not _is_row(item):
             raise usage(f"{where}: not a line of a dump (no path)")
-        elif "path" in row:
-            yield where, row
+        elif "path" in item:
+            rows.append((where, item))
+    if check is not None:
+        for row in rows:
+            check(*row)
+    return rows
 
 
 def _is_row(row: Any) -> bool:

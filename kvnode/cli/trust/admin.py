@@ -243,10 +243,14 @@ class Admin:
 
     async def sign(self, kind: str, name: str, *values: Mapping[str, Any] | None) -> None:
         """Sign values for a name (None removes it) and hand them to the node together. Raises CliError."""
+        await self.sign_together([(kind, name, value) for value in values])
+
+    async def sign_together(self, changes: Sequence[tuple[str, str, Mapping[str, Any] | None]]) -> None:
+        """Like :meth:`sign` for several kinds and names, so that a command cannot stop between them."""
         from kvnode.security.statements import StatementError
 
         with reported(StatementError, code=Exit.REFUSED):
-            statements = [self.trust.sign(self._identity.key, kind, name, value, now_us()) for value in values]
+            statements = [self.trust.sign(self._identity.key, *change, now_us()) for change in changes]
         self._identity.save()
         with self._link.limit():
             refused = await self._link.client.trust.put(statements)
@@ -278,11 +282,10 @@ class Admin:
             return
         if self.trust.value(USER, name) is None:
             raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
-        await self.sign(USER, name, None)
-        for label in logins:
-            await self.sign(LOGIN, label, None)
+        removed = [(USER, name), *((LOGIN, label) for label in logins)]
         if self.trust.value(GRANT, name) is not None:
-            await self.sign(GRANT, name, None)
+            removed.append((GRANT, name))
+        await self.sign_together([(kind, own, None) for kind, own in removed])
 
     async def grant(self, name: str, rules: Sequence[list[Any]]) -> list[Any]:
         """Add rules to the grant of a user or group. Returns all its rules."""

@@ -43,6 +43,9 @@ from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
 from kvnode.cli.errors import complain, unwrap
+from kvnode.cli.halfway import halfway as halfway
+from kvnode.cli.halfway import portion as portion
+from kvnode.cli.halfway import step as step
 from kvnode.cli.output.text import cell_text as cell_text
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path

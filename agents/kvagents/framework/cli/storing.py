@@ -10,6 +10,8 @@ from kvagents.framework.cli.console import (
     WRITE_GRACE_S,
     Console,
     ConsoleSession,
+    halfway,
+    portion,
     warn,
 )
 from kvagents.framework.toolbox.mirror import batches
@@ -29,10 +31,10 @@ async def warn_of_entry(client: Client, path: Path, entry: Mapping[str, Any]) ->
 async def store(console: Console, session: ConsoleSession, entries: Mapping[Path, Any]) -> None:
     """Write any number of entries, in batches and with a progress bar. The timeout applies to each batch."""
     done = 0
-    with console.progress(len(entries)) as progress:
+    with halfway(), console.progress(len(entries)) as progress:
         for batch in batches(entries):
             progress.show(f"{done} of {len(entries)} written", done)
-            with session.limit(WRITE_GRACE_S):
+            with portion("writing", len(batch), "value", last=list(batch)[-1]), session.limit(WRITE_GRACE_S):
                 writes = [Put(path, value) for path, value in batch.items()]
                 await session.client.batch(writes, timeout=session.timeout_s)
             done += len(batch)

@@ -12,7 +12,7 @@ import asyncclick as click
 from kvagents.framework import values_below
 from kvagents.framework.cli.adoption import SELECTION, replacing
 from kvagents.framework.cli.broker_logins import login_policies
-from kvagents.framework.cli.console import Console, command, parameters, usage_errors
+from kvagents.framework.cli.console import Console, command, halfway, parameters, portion, usage_errors
 from kvagents.framework.cli.into import INTO, write_devices
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
@@ -192,7 +192,8 @@ async def adopt(
             rows.append(ProposedEntry(root / ("adopt", filter), request, "new devices are adopted here"))
         if not dry_run and into is None:
             batches = (rows[at : at + AT_ONCE] for at in range(0, len(rows), AT_ONCE))
-            rows = [row for batch in batches for row in await _stored(kv, batch, console.timeout_s)]
+            with halfway():
+                rows = [row for batch in batches for row in await _stored(kv, batch, console.timeout_s)]
     shown = [_shown(row) for row in rows if row.path[0] != "@" or row.entry is None]
     console.show(("ENTRY", "VALUE AT"), shown, empty="nothing new was announced at these topics")
     if into is not None and not dry_run:
@@ -224,7 +225,8 @@ async def _stored(kv: Client, rows: list[ProposedEntry], timeout_s: float) -> li
 
     try:
         if writes := [Put(row.path, row.entry) for row in rows if row.entry is not None]:
-            await kv.batch(writes, timeout=timeout_s)
+            with portion("writing", len(writes), "value", last=writes[-1].path):
+                await kv.batch(writes, timeout=timeout_s)
     except (Refused, ValueError) as error:
         if len(rows) > 1:
             return [stored for row in rows for stored in await _stored(kv, [row], timeout_s)]

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.cli.console import Console, command
+from kvagents.framework.cli.console import Console, command, halfway, portion
 from kvagents.mqtt.files import ConfigurationFiles, read_logins
 from kvnode.core.path import Path
 
@@ -48,9 +48,10 @@ async def import_(console: Console, file: str, agent: str, replace: bool, undo: 
         rows = await replacing.undo(console, imported, dry_run=dry_run)
     else:
         rows = [("broker", command_line(imported))]
-        if replace:
-            rows = await replacing.replace(console, imported, dry_run=dry_run)
-        rows += await _import_rest(console, imported, agent, dry_run=dry_run)
+        with halfway():
+            if replace:
+                rows = await replacing.replace(console, imported, dry_run=dry_run)
+            rows += await _import_rest(console, imported, agent, dry_run=dry_run)
     console.show({"WHAT": "what", "": "text"}, [{"what": what, "text": text} for what, text in rows])
 
 
@@ -65,7 +66,8 @@ async def _import_rest(console: Console, imported: Imported, agent: str, *, dry_
     if imported.bridges and not dry_run:
         async with console.client() as client:
             for name, entry in imported.bridges.items():
-                await client.set(root / name, entry, timeout=console.timeout_s)
+                with portion("configuring", 1, "bridge", last=name):
+                    await client.set(root / name, entry, timeout=console.timeout_s)
     for name, entry in imported.bridges.items():
         say("bridge", f"{root / name}: {entry['bridge']}, {', '.join(entry['topics'])}")
     for name, secret in imported.secrets.items():

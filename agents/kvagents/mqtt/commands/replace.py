@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, portion, step
 from kvagents.framework.cli.systemd import folder_of, is_secured
 from kvagents.mqtt.commands.serve import launch
 from kvagents.mqtt.files import read_logins
@@ -99,9 +99,10 @@ async def replace(console: Console, found: Imported, *, dry_run: bool) -> list[R
         async with console.client() as client:
             with _stopped():
                 async with opened_database(FilePath(found.database)) as broker:
-                    copied = await copy_to_tree(broker, client)
+                    copied = await copy_to_tree(broker, client, lambda count: portion("copying", count, "message"))
                 rows += _store(folder, files)
-                mosquitto.keep_off()
+                with step("switching mosquitto off"):
+                    mosquitto.keep_off()
     rows += [("not taken", f"the retained message at {topic!r}: {why}") for topic, why in copied.left_out.items()]
     return [*rows, ("mosquitto", f"stopped mosquitto, and copied {counted(copied.count, 'retained message')}")]
 

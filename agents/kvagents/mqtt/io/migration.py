@@ -8,8 +8,8 @@ from __future__ import annotations
 import secrets
 import subprocess
 import tempfile
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path as FilePath
@@ -62,18 +62,26 @@ def greeting(user: str | None = None, password: str | None = None) -> Connect:
     return Connect(5, f"kvnode-copy-{secrets.token_hex(4)}", username=user, password=secret)
 
 
-async def copy_to_tree(broker: MqttClient, client: Client) -> Copied:
-    """Write a broker's retained messages to the tree, and wait for the disk. Raises ClientError, KvError."""
+async def copy_to_tree(
+    broker: MqttClient, client: Client, around: Callable[[int], AbstractContextManager[object]] = nullcontext
+) -> Copied:
+    """Write a broker's retained messages to the tree, and wait for the disk. Raises ClientError, KvError.
+
+    Each batch is written within `around`, which gets its number of messages.
+    """
     copied = Copied()
     with_meta = await values_below(client, RETAINED)
     writes: list[Put | Del] = []
     size = 0
+    stored = 0
     for topic, message in (await read_retained(broker)).items():
         if reason := _why_not_stored(topic):
             copied.left_out[topic] = reason
             continue
         if len(writes) >= BATCH_WRITES or size + len(message.payload) > LARGEST_VALUE:
-            await client.batch(writes)
+            with around(copied.count - stored):
+                await client.batch(writes)
+            stored = copied.count
             writes = []
             size = 0
         path = path_of(topic)
@@ -86,7 +94,9 @@ async def copy_to_tree(broker: MqttClient, client: Client) -> Copied:
         writes.append(Put(path, await _value(client, message.payload), ttl_ms=ttl_ms))
         size += len(message.payload)
         copied.count += 1
-    await client.batch(writes)
+    if writes:
+        with around(copied.count - stored):
+            await client.batch(writes)
     return copied
 
 

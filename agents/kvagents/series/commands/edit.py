@@ -8,7 +8,7 @@ import sys
 from array import array
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cache
@@ -23,6 +23,8 @@ import asyncclick as click
 from kvagents.framework import shown as quoted
 from kvagents.framework.cli.console import (
     Console,
+    halfway,
+    portion,
     usage_errors,
     warn,
 )
@@ -267,7 +269,7 @@ async def _importers(kv: Client, found: dict[str, _Found], name: str | None) -> 
 
 async def _send(console: Console, kv: Client, agents: Sequence[str], rows: Iterator[Row], total: int) -> Counter[str]:
     new: Counter[str] = Counter()
-    with console.progress(total) as progress:
+    with halfway(), console.progress(total) as progress:
         for part in _parts(rows):
             points = [row for row in part if not isinstance(row.value, Span)]
             arguments = {
@@ -278,7 +280,8 @@ async def _send(console: Console, kv: Client, agents: Sequence[str], rows: Itera
                 "values": [recordable(row.value) for row in points],
                 "hours": wire.from_spans([row.value for row in part if isinstance(row.value, Span)]),
             }
-            added, hours = max([(await call(kv, agent, "insert", arguments))[0] for agent in agents])
+            with portion("importing", len(part), "row"):
+                added, hours = max([(await call(kv, agent, "insert", arguments))[0] for agent in agents])
             new.update(points=added, hours=hours, known=len(part) - added - hours)
             progress.show(f"importing {part[0].name}", new.total())
     return new
@@ -308,11 +311,12 @@ async def delete(
         work = [(agent, row["path"]) for agent, rows in agents.items() for row in rows]
         if not work:
             raise click.ClickException(f"nothing is recorded at {', '.join(path)}; see kv series list")
-        with console.progress(len(work)) as progress:
+        with halfway(), console.progress(len(work)) as progress:
             for done, (agent, name) in enumerate(work):
                 progress.show(name, done)
                 arguments = {**limits, "id": f"{token} {name}", "path": name, "dry": not yes}
-                (result,) = await call(session.client, agent, "delete", arguments)
+                with portion("clearing", 1, "recording", last=name) if yes else nullcontext():
+                    (result,) = await call(session.client, agent, "delete", arguments)
                 if result["points"] or result["hours"]:
                     found.setdefault(name, result)
     lines = []

@@ -11,7 +11,7 @@ from pathlib import Path as FilePath
 import anyio.to_thread
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, halfway, portion
 from kvagents.framework.past.track import micros
 from kvagents.series.backup import copy_store
 from kvagents.series.commands.common import call, inventories, local, shown
@@ -44,7 +44,9 @@ async def rename_series(kv: Client, old: Path, new: Path, agent: str | None = No
         for row in rows:
             source = row["path"]
             moved[source] = str(new / Path.parse(source)[len(old) :])
-            await call(kv, name, "rename", {"id": f"{token} {source}", "path": source, "to": moved[source], "end": end})
+            arguments = {"id": f"{token} {source}", "path": source, "to": moved[source], "end": end}
+            with portion("moving", 1, "recording", last=source):
+                await call(kv, name, "rename", arguments)
     return moved
 
 
@@ -53,7 +55,8 @@ async def rename(console: Console, *, old: Path, new: Path, agent: str | None) -
     from kvnode.cli.trust.access import warn_of_move
 
     async with console.session() as session:
-        moved = await rename_series(session.client, old, new, agent)
+        with halfway():
+            moved = await rename_series(session.client, old, new, agent)
         await warn_of_move(session.client, {Path.parse(source): Path.parse(target) for source, target in moved.items()})
     if not moved:
         raise click.ClickException(f"nothing is recorded at {old}; see kv series list")
