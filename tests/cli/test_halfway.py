@@ -13,9 +13,13 @@ from pathlib import Path
 
 import pytest
 
+from kvagents.framework.cli.storing import store
+from kvnode.cli.connecting.session import CommandSession
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.halfway import halfway, portion, step
 from kvnode.client import errors, sync
+from kvnode.core.path import Path as TreePath
 from kvnode.testing.processes import NodeProcess, environment
 from tests.cli.fake import FakeClient
 from tests.support.commands import Result
@@ -144,3 +148,18 @@ def test_a_refused_load_can_be_repeated(node: NodeProcess, kv_here: Kv, tmp_path
     assert "stopped after writing 512 values, up to d.k0511; run it again for the rest" in done.err
     kv_here("type", "delete", "text", "--node", node.address)
     assert "88 written, 512 unchanged" in kv_here("load", str(tmp_path / "f"), "--node", node.address).out
+
+
+@pytest.mark.anyio
+async def test_the_importers_of_agents_share_it(fake: FakeClient, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+    entries = {TreePath(("d", number)): number for number in range(2500)}
+    batch = fake.batch
+
+    async def once(*args, **options) -> None:
+        await batch(*args, **options)
+        fake.fails = errors.unavailable("the node is gone")
+
+    monkeypatch.setattr(fake, "batch", once)
+    with pytest.raises(errors.Unavailable):
+        await store(Console(), CommandSession(fake, "a", 1), entries)
+    assert f"stopped after writing {len(fake.entries)} values" in capsys.readouterr().err

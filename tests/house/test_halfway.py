@@ -14,7 +14,7 @@ import pytest
 
 from kvagents.series.commands import common
 from kvnode.client import Client, errors
-from tests.access.household import Household, running_household
+from tests.access.household import PLUG, Household, running_household
 
 pytestmark = [pytest.mark.integration, pytest.mark.proof]
 
@@ -71,6 +71,18 @@ def test_a_load_beyond_the_users_rights(home, tmp_path):
     said = home.kv(f"load {tmp_path}/f", code=4, **own).err
     assert "stopped after writing 256 values, up to own.k255; run it again" in said
     assert len(list(home.owner.tree("own"))) == 256
+
+
+def test_an_adoption(home):
+    announcement = {**PLUG, "device": {"identifiers": ["fan"], "name": "Fan"}, "unique_id": "fan_switch"}
+    home.gateway.publish("homeassistant/switch/fan/switch/config", json.dumps(announcement), retain=True)
+    home.house.until("mqtt.homeassistant.switch.fan.switch.config", bool)
+    with broken_off(is_main_batch, is_sent=True):
+        assert (
+            "which may have succeeded; run it again" in home.kv("mqtt adopt house z/# home --device Fan", code=130).err
+        )
+    home.kv("mqtt adopt house z/# home --device Fan")
+    home.kv("export")
 
 
 def test_an_apply(home):
@@ -143,3 +155,18 @@ def test_a_restore_on_a_full_disk_can_be_repeated(home, tmp_path):
         said = home.kv(f"restore {tmp_path}/house.tar --user", code=70, **places).err
     assert "stopped after restoring 2 files" in said
     home.kv(f"restore {tmp_path}/house.tar --user", **places)
+
+
+def test_a_trial(home):
+    home.owner.set("@.trial", True)
+    for verb in ("hand-over", "take-back"):
+        batches = []
+
+        def is_second(paths: list[str], batches=batches) -> bool:
+            batches.append(paths)
+            return len(batches) == 2
+
+        with broken_off(is_second, is_sent=False):
+            said = home.kv(f"trial {verb} night --yes", code=3).err
+        assert ("after handing over the devices" if verb == "hand-over" else "after stopping the rules") in said
+        home.kv(f"trial {verb} night --yes")

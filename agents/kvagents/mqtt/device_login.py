@@ -7,8 +7,7 @@ from typing import Any, Final
 
 from kvagents.framework import Link
 from kvagents.mqtt.fields import NOTHING
-from kvagents.mqtt.tree.grants import how_to_allow
-from kvagents.mqtt.tree.paths import EXACT, topic_of
+from kvagents.mqtt.tree.paths import EXACT, how_to_allow, topic_of
 from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.model.outcomes import unmarked

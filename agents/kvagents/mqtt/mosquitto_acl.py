@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kvagents.mqtt.session.topics import fits, parse_filter
-from kvagents.mqtt.tree.grants import pattern_of
+from kvagents.mqtt.tree.paths import pattern_of
 
 _RULE: Final = re.compile(r"(topic|pattern)\s+(?:(read|write|readwrite|deny)\s+)?(.+)")
 
@@ -96,6 +96,7 @@ def read_acl(text: str) -> tuple[list[str], list[tuple[str, str]]]:
             continue
         try:
             for name, access, topic in _rules_of(line, current, list(rules)):
+                parse_filter(topic)
                 rules[name].append((access, pattern_of(topic)))
         except ValueError as error:
             left.append((line, str(error)))

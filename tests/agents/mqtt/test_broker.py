@@ -23,7 +23,7 @@ from kvagents.mqtt.codec import (
     encode,
 )
 from kvagents.mqtt.session import Limits
-from kvagents.mqtt.tree.grants import how_to_allow
+from kvagents.mqtt.tree.paths import how_to_allow
 from tests.agents.mqtt.peer import Peer, memory_broker
 
 

@@ -18,8 +18,7 @@ from anyio.abc import TaskStatus
 from kvagents.framework import CannotServe, report_health
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
-from kvagents.mqtt.tree.grants import how_to_allow
-from kvagents.mqtt.tree.paths import EXACT
+from kvagents.mqtt.tree.paths import EXACT, how_to_allow
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in

@@ -1,4 +1,4 @@
-"""Maps topics to tree paths and back.
+"""Maps topics to tree paths and back, and to the patterns of grants.
 
 =======================  ======================  ====================================================================
 topic                    path                    payload
@@ -13,6 +13,7 @@ cannot contain are escaped as ``:u002f`` (slash), ``:u002b`` (plus) and ``:u0023
 
 from __future__ import annotations
 
+import shlex
 from functools import lru_cache
 from typing import Final
 
@@ -24,6 +25,8 @@ from kvnode.core.path import Path, PathError
 STATUSES: Final = "$kv"
 """The first level of the topics on which the broker reports the quality of typed values."""
 _REMEMBERED: Final = 256
+_MAX_QUOTED: Final = 200
+"""A longer topic is not quoted in an error."""
 
 
 class TopicError(ValueError):
@@ -81,3 +84,22 @@ def _upsets_clients(topic: str) -> bool:
         code < 0x20 or 0x7F <= code <= 0x9F or 0xFDD0 <= code <= 0xFDEF or code & 0xFFFE == 0xFFFE
         for code in map(ord, topic)
     )
+
+
+def pattern_of(topic: str) -> str:
+    """Return the path pattern for a valid topic filter. Raises ValueError."""
+    path = path_of(topic)
+    if topic.startswith(TYPED) and path[0] in ("+", "#"):
+        raise ValueError("this would also cover agent and mqtt; name a branch of the tree")
+    return ".".join(str(element if element in ("+", "#") else Path((element,))) for element in path)
+
+
+def how_to_allow(user: str, mode: str, topic: str) -> str:
+    """Return the end of an error that names the missing grant, or nothing if no grant is sure to help."""
+    is_command = mode == "write" and topic.startswith(TYPED)  # the user's role may forbid it
+    if not user or is_command or len(topic) > _MAX_QUOTED:
+        return ""
+    try:
+        return f"; to allow it: {shlex.join(['kv', 'grant', user, mode, pattern_of(topic)])}"
+    except ValueError:
+        return ""

@@ -13,13 +13,12 @@ from kvnode.data.lateness import TOO_LATE_S, delayed
 
 from .admission import Admission, Denied
 from .authors import deletion_marks
-from .grants import how_to_allow
 from .held import IncomingMessage
 from .lanes import Sent
 from .large import LARGEST_VALUE, PARTS
 from .node import LazyWrites, WriteResult, ignore_result
 from .outbox import LiveOutbox
-from .paths import EXACT, TYPED, path_of
+from .paths import EXACT, TYPED, how_to_allow, path_of
 from .presence import Present
 from .records import event_value
 from .state import BrokerState
