@@ -17,10 +17,13 @@ from tests.support.nodes import wait_for
 pytestmark = pytest.mark.integration
 
 MORE = """
+zone: UTC
 values:
   home.away: {kind: switch, initial: false}
   home.mode: {kind: choice, options: [day, party], initial: day}
+  home.weeks.warm: {kind: week, initial: {daily: {"00:00": false}}}
 rules:
+  warm: {while: home.weeks.warm, do: {home.attic.heater: true}}
   leave: {when: home.away, if: value, do: {home.hall.lock: true, home.hall.lamp: false, home.attic.heater: false}}
   party: {when: home.mode, if: value == 'party', do: {home.hall.lamp: true, home.attic.heater: true}}
 """
@@ -29,6 +32,7 @@ USES = {
     "use home.scenes.lock": ("home.scenes.lock", True),
     "use home.scenes.heater": ("home.scenes.heater", True),
     "use home.scenes.night": ("home.scenes.night", True),
+    "use home.weeks.warm": ("home.weeks.warm", {"daily": {"00:00": False}}),
     "use home.both": ("home.both", False),
     "set home.away to true": ("home.away", True),
     "set home.away to false": ("home.away", False),
@@ -100,6 +104,7 @@ def test_an_exception_names_the_controls_that_it_disables(home):
     assert line in home.house.page("POST", "invitations", {"user": "eva", "url": "https://home.example/"})["warnings"]
     home.invite("eva")
     lost = {"set home.away to true", "set home.mode to party", "use home.scenes.heater", "use home.both"}
+    lost.add("use home.weeks.warm")
     assert named(home, "eva") == refused(home, "eva") == lost
     assert "use home.weeks.heater" not in losses(home, "eva"), "nothing follows that week"
     follow(home, remedy)
