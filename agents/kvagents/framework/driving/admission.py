@@ -1,10 +1,10 @@
 """Admits or refuses what arrives from the tree: commands, leases, setpoints with a turn, and safety holds. Pure.
 
 :func:`commanded` passes wishes on to ``wishes``, and releases to ``manual``. An ordinary command gets the request slot
-if no hold objects, it was not executed before, it is not too old, and no other part has a command that beats it.
+unless a hold objects, the command was executed before or is too old, or another part has a stronger command.
 
 For example, a person sends "on" while the agent restarts. Five seconds later, the agent finds the command in the tree
-and admits it. After the next restart it finds the same command, but the record names it as executed, so nothing is
+and admits the command. After the next restart, the record names the same command as executed, so nothing is
 sent. Had the first restart taken longer than ``command_age``, the outcome would have been ``expired``.
 """
 
@@ -30,7 +30,7 @@ from kvnode.model.trial import HELD_BACK
 
 
 def commanded(device: DeviceState, part: PartState, command: Command) -> None:
-    """Take a write to the command path: a new one, one that was there at the start, or a lease that has ended."""
+    """Take a write to the command path: a new command, a command from before the start, or the end of a lease."""
     part.received.on_write(command)
     part.binding.note_command()
     intent = command.mark.intent
@@ -66,7 +66,7 @@ def _is_answered(part: PartState, command: Command) -> bool:
 
 
 def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED.message) -> None:
-    """Refuse a command that does not count. Its outcome also keeps a restart from taking it."""
+    """Refuse a command from a deposed writer. The outcome also keeps a restart from taking the command."""
     if part.traits.rules.is_action and part.result(command) is not None:
         return  # the other side has carried it out
     result = Result(Outcome.OVERRULED, why)
@@ -74,7 +74,7 @@ def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED
 
 
 def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
-    """Take a setpoint of the writer that has the turn. None means that no writer has it any more."""
+    """Take a setpoint of the writer that has the turn. None means that the turn is vacant."""
     if command is None:
         fail_safe.abandon(part)
     else:
@@ -83,7 +83,7 @@ def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
 
 
 def impose(device: DeviceState, part: PartState, hold: SafetyHold | None) -> None:
-    """Set the safety hold on a part, or clear it. Commands arrive only after the first such event."""
+    """Set or clear the safety hold on a part. Commands arrive only after the first such event."""
     if part.received.take_hold(None if part.traits.rules.is_action else hold):
         device.safety.enforce()
         wishes.judge(device, Reason.HOLD_ENDED if hold is None else None)
@@ -110,7 +110,7 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
 
 
 def _take_command(device: DeviceState, part: PartState, command: Command) -> None:
-    """Put an ordinary command in the request slot, unless it is too old or was executed before."""
+    """Put an ordinary command in the request slot, unless the command is too old or was executed before."""
     rules = part.traits.rules
     was_executed = part.records.at_start.has_executed(command)
     age_s = (device.wall - command.written).total_seconds()
@@ -141,7 +141,7 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
 
 
 def _has_expired(part: PartState, command: Command) -> bool:
-    """Return True if an earlier run has reported a command as expired. That stands, whatever this host's clock says."""
+    """Return True if an earlier run has reported a command as expired, whatever this host's clock says."""
     last = part.records.at_start.last
     return last is not None and last.dot == command.dot and last.result.outcome is Outcome.EXPIRED
 

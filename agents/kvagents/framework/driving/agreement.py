@@ -1,9 +1,9 @@
 """Accepts what agrees with a safety hold, so that the device stays safe when the hold ends. Pure.
 
-An agreeing request has no delivery of its own, because the hold is sending the same value. It takes effect at once,
-as if it had gone out, and gets its outcome from the state of the device.
+An agreeing request has no delivery of its own, because the hold is sending the same value. The request takes effect
+at once, and gets its outcome from the state of the device.
 
-For example, a leak has shut the water main, which is to return to "on". The owner sends "off". That is now her choice
+For example, a leak has shut the water main, which is to return to "on". The owner sends "off". "Off" is now her choice
 and the value to go back to, so the main stays shut when the sensor dries.
 """
 
@@ -30,7 +30,7 @@ def accept(device: DeviceState, part: PartState, request: Target) -> None:
 
 
 def _answer(device: DeviceState, part: PartState, request: Target, command: Command) -> None:
-    """Give an accepted request its outcome. If the device lacks the value, the hold's delivery reports on it."""
+    """Give an accepted request its outcome. If the device lacks the value, the hold's delivery decides the outcome."""
     hold = part.slots.safety
     if part.presence.away is not None:
         part.answer(command, Result(Outcome.FAILED, part.presence.away, is_retried=True))
@@ -45,7 +45,7 @@ def _answer(device: DeviceState, part: PartState, request: Target, command: Comm
 
 
 def accept_wall_switch(device: DeviceState, part: PartState, value: Any) -> None:
-    """Count a wall switch that asks for the held value as a choice. Just after a write, it may be the device's echo."""
+    """Count a wall switch that asks for the held value as a choice, unless the report may be an echo of a write."""
     if device.safety.agrees(part, value) and device.now >= part.tried_at + SETTLE_S:
         manual.choose_at_device(device, part)
         request_slot.replace_own_value(part, value)
@@ -53,7 +53,7 @@ def accept_wall_switch(device: DeviceState, part: PartState, value: Any) -> None
 
 
 def _follow_move(part: PartState) -> None:
-    """Let a blind's "up" or "down" stand for the position at which it is held."""
+    """Let a blind's "up" or "down" stand for the held position."""
     position = part.main
     if part.traits.habits.kind == "move" and position is not None and position.slots.safety is not None:
         request_slot.replace_own_value(position, position.slots.safety.value)

@@ -1,10 +1,10 @@
 """Tells where a device's report comes from: our own write, another part, a group, a loss of power, or a person. Pure.
 
-:func:`expect` notes what a write should cause, and :func:`classify` compares a report with that. A bus does not say
+:func:`expect` notes the expected effects of a write, and :func:`classify` compares a report with them. A bus never says
 who has caused a change, so a person is the explanation that is left when no other fits.
 
-For example, a blind at 100 is sent to 20. Its reports of 80 and 50 come closer, and are progress. If it then reports
-70, ten seconds after the write, a person has sent it up. For a door, the same report would be a reversal.
+For example, a blind at 100 is sent to 20. Reports of 80 and 50 come closer, and are progress. If the blind then reports
+70, ten seconds after the write, a person has sent the blind up. For a door, the same report would be a reversal.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S
 from kvnode.model.causes import Attribution
 
 GROUP_S: Final = 15.0
-"""The time in which the members of a group report a value that the group was given. They take turns on a slow bus."""
+"""The time in which the members of a group report the group's new value. Members take turns on a slow bus."""
 _CLOSED: Final = 0
 _OPEN: Final = 100
 
@@ -40,12 +40,12 @@ class Origin(Enum):
     RETURN = auto()
     """The device may have lost its value."""
     LOST_HOST = auto()
-    """A host whose records are lost may have switched it. The choice before that is over, and the rules decide."""
+    """A host whose records are lost may have switched the device. Any earlier choice is over, and the rules decide."""
     PERSON = auto()
 
 
 def classify(part: PartState, before: Any, now: float, *, is_first: bool, is_held: bool) -> Origin:
-    """Explain why a part, which had the value `before`, now reports one that it was not given."""
+    """Explain why a part has changed from the value `before` to a value that it was not given."""
     reports = part.reports
     origin = _on_its_travel(part, now) or _after_a_write(part, before, now)
     if origin is not None:
@@ -85,7 +85,7 @@ def _on_its_travel(part: PartState, now: float) -> Origin | None:
 
 
 def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
-    """Explain a report by the last write. Anything may come soon after it, and a closer number for much longer."""
+    """Explain a report by the last write: any value soon after the write, and a closer number for much longer."""
     reports = part.reports
     habits = part.traits.habits
     elapsed_s = now - reports.expected_since
@@ -99,7 +99,7 @@ def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
 
 
 def _is_being_searched(part: PartState, now: float) -> bool:
-    """Return True while a thermostat may answer the many telegrams of one write, also of one that has failed."""
+    """Return True while a thermostat may answer the many telegrams of one write, even of a failed write."""
     has_just_failed = part.error == "out_of_range" and now < part.tried_at + PATIENCE_S["setpoint"]
     return part.traits.habits.is_temperature and (part.writing is not None or has_just_failed)
 
@@ -161,7 +161,7 @@ def _position_of(part: PartState | None, now: float) -> Any:
 
 
 def implied_by(write: SharedWrite, part: PartState) -> Any:
-    """Return the value that a write to a group gives to a part of a member, or None if that is unknown."""
+    """Return the value that a write to a group gives to a part of a member, or None for an unknown value."""
     habits = write.traits.habits
     value = write.delivery.value
     if habits.name == part.traits.habits.name and not write.traits.rules.is_action:

@@ -32,7 +32,7 @@ class CommandErrors:
         self._open(part, ErrorUpdate(part.key, error.code, error.message, error.severity))
 
     def report_failure(self, part: PartState, delivery: Delivery, result: Result) -> None:
-        """Open the error for a value that the device has not taken, unless it is known to be away."""
+        """Open the error for a value that the device has not taken, unless the device is known to be away."""
         habits = part.traits.habits
         if part.presence.away is not None:
             return

@@ -10,7 +10,7 @@ from kvnode.model.outcomes import unmarked
 
 
 def contest(part: PartState, command: Command, sender: Sender) -> bool:
-    """Let the newer of two commands for different parts win if they contradict. Returns False if this one loses."""
+    """Let the newer of two contradicting commands for different parts win. Return False if `command` loses."""
     for other in part.others:
         if other.received.newest is not None and _loses(part, command, other, other.received.newest):
             sender.give_up(part)
@@ -46,9 +46,9 @@ def _loses(part: PartState, command: Command, other: PartState, rival: Command) 
 
 
 def _outdate(other: PartState, part: PartState, command: Command) -> None:
-    """Outdate the wish at another part if a program's command contradicts it.
+    """Outdate the wish at another part if a program's command contradicts the wish.
 
-    After a restart, the wish that a person's command has replaced is unknown, so it may be any.
+    After a restart, the wish that a person's command has replaced is unknown, and may have any value.
     """
     if other.received.wish is not None and part.contradicts(command.value, other, other.received.wish.value):
         other.received.outdate(other.received.wish)

@@ -10,12 +10,12 @@ Each part has at most one delivery::
 
 A delivery also ends when the target changes, when a person operates the device, and when its command is too old.
 
-For example, "on" is published to a plug, and the radio loses it. The delivery is AWAITED until the plug's time is
+For example, "on" is published to a plug, and the radio loses the message. The delivery is AWAITED until the time is
 up. The outcome is then ``sent``, the plug is asked for its state, and the delivery is DUE again in about 4 s. The plug
 confirms the second attempt, and the outcome becomes ``done``. A second miss would have opened ``no_answer``.
 
-These steps are the same for every device. ``ordering`` says when an attempt may begin, and ``verdicts`` how it went.
-The habits of doors, slats and thermostats, and the caution after a power cut, are behind those two and in ``motors``.
+The steps are the same for every device. ``ordering`` says when an attempt may begin, and ``verdicts`` judges attempts.
+Those two modules and ``motors`` have the special cases: doors, slats, thermostats, and the caution after a power cut.
 """
 
 from __future__ import annotations
@@ -65,15 +65,15 @@ class Sender:
         part.repeat.reset()
 
     def resume(self, part: PartState, delivery: Delivery) -> None:
-        """Pursue a value again that has gone out before. Outcomes and the repeat timer stay as they are."""
+        """Pursue a value again that has gone out before. Outcomes and the repeat timer do not change."""
         part.delivery = delivery
 
     def cancel(self, part: PartState) -> None:
-        """End the delivery without an outcome, even if it protects the device."""
+        """End any delivery without an outcome, even a protective delivery."""
         part.delivery = None
 
     def give_up(self, part: PartState, why: str | None = None) -> None:
-        """End the delivery, unless it protects the device. `why` is the outcome of a command without a final one."""
+        """End a delivery that is not protective. `why` is the outcome for a command without a final outcome."""
         delivery = part.delivery
         if delivery is None or delivery.cause in PROTECTIVE:
             return
@@ -99,14 +99,14 @@ class Sender:
             self._errors.close(part)
 
     def expire(self, part: PartState, command: Command | None, why: str) -> None:
-        """Report a command as too old. One that has failed keeps that outcome, which says more."""
+        """Report a command as too old. A failed command keeps its outcome, which says more."""
         known = part.result(command)
         if known is None or known.outcome is not Outcome.FAILED:
             part.answer(command, Result(Outcome.EXPIRED, why))
         self._errors.open(part, "stale_command", why, Severity.WARNING)
 
     def interrupt(self, part: PartState) -> None:
-        """Handle the end of a binding during a write. The value is written again later, if that is safe."""
+        """Handle the end of a binding during a write. The value is written again later, if a second write is safe."""
         delivery = part.writing
         if delivery is None:
             return
@@ -153,7 +153,7 @@ class Sender:
         return self.write(part, delivery) if self.now >= ordering.may_write_at(part, delivery) else None
 
     def write(self, part: PartState, delivery: Delivery) -> Write:
-        """Begin an attempt. Parts that were set in the same step join it, if the device takes them in one message."""
+        """Begin an attempt. Parts that were set in the same step join in, if the device takes several values."""
         deliveries = {part: delivery}
         if part.traits.joins and not delivery.attempts:
             deliveries |= ordering.in_the_same_step(part, delivery)
@@ -179,7 +179,7 @@ class Sender:
     # -- answers ---------------------------------------------------------------------------------------------------
 
     def end_write(self, part: PartState) -> Delivery | None:
-        """Return the delivery whose write the bus has answered, unless it was interrupted."""
+        """Return the delivery whose write the bus has answered, or None after an interruption."""
         delivery = part.writing
         part.writing = None
         return delivery

@@ -1,10 +1,10 @@
-"""Reacts to what a device reports: its values, its absence, and that a person has operated it. Pure.
+"""Reacts to a device's reports: values, absences, and operation by a person. Pure.
 
 The value that was expected confirms a delivery. For any other change, ``classification`` names the origin, and the
-reaction depends on that.
+reaction depends on the origin.
 
-For example, a rule wishes a plug on, and the plug reports "off". If it came back online a second ago, the origin is
-its return, and the wish is delivered again. If it has been online and quiet, the origin is a person, whose choice
+For example, a rule wishes a plug on, and the plug reports "off". If the plug came online a second ago, the origin is
+the return, and the wish is delivered again. If the plug has been online and quiet, the origin is a person, whose choice
 overrules the wish.
 """
 
@@ -100,7 +100,7 @@ def reported_elsewhere(device: DeviceState, part: PartState, value: Any) -> None
 
 
 def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
-    """React to a changed value, according to where it comes from."""
+    """React to a changed value, according to the origin."""
     traits = part.traits
     reports = part.reports
     if origin is Origin.PROGRESS:
@@ -131,7 +131,7 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
 
 
 def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> None:
-    """Restore a device that has lost its value. If it `is_free` and nothing is to be restored, accept the new one."""
+    """Restore a device that has lost its value. A free device with nothing to restore keeps the new value."""
     is_after_hold = any(sibling.needs_restoring for sibling in device.parts.values())
     if not part.traits.is_set_at_start and not is_after_hold:
         _end_retries(device)
@@ -180,7 +180,7 @@ def _confirm_late(device: DeviceState, part: PartState) -> None:
 
 
 def operated(device: DeviceState, part: PartState, asked: Any = None) -> None:
-    """Note that a person has operated the device, even if it reports no change. `asked` is the value, if known."""
+    """Note that a person has operated the device, with or without a change. `asked` is the value, if known."""
     part.presence.end_blackout()
     for sibling in device.parts.values():
         sibling.reports.on_operated(is_this_part=sibling is part)
@@ -207,7 +207,7 @@ def _end_retries(device: DeviceState) -> None:
 
 
 def away(device: DeviceState, part: PartState, reason: str | None) -> None:
-    """Note why the device is known to be out of reach; or, with None, that it is not."""
+    """Note why the device is out of reach. None means that the device is within reach."""
     if reason is not None:
         part.presence.on_away(reason)
         device.errors.close(part, only="no_answer")

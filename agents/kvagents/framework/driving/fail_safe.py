@@ -1,7 +1,7 @@
 """Gives a part its fail-safe value when its writer or the node is gone. Pure.
 
 For example, a rule wishes a heater on, and the agent loses its node. After ``fail_safe_after``, :func:`fall_back` fills
-the fail-safe slot, and the heater goes off. The wish stays in the slot below. It applies again once the node is back
+the fail-safe slot, and the heater goes off. The wish stays in the slot below, and applies again once the node is back
 and the agent has caught up, and no sooner, because the rule may have changed its wish in the meantime.
 """
 
@@ -49,7 +49,7 @@ def abandon(part: PartState) -> None:
 
 
 def note_lost_command(device: DeviceState, part: PartState) -> None:
-    """Record that an outage has cost the last command its effect, so that its rule can send it again."""
+    """Record that an outage has cost the last command its effect, so that the rule can repeat the command."""
     command = part.watchdog.command
     rules = part.traits.rules
     if command is None or command.value == rules.fail_safe:

@@ -3,8 +3,8 @@
 Each has a machine of its own, and would take the other's write for a wall switch. So a write is announced first.
 
 For example, "all off" goes to a group with a lamp that is held on. The lamp :func:`resists`, so the driver writes to
-each of the other members instead. If it cannot, :func:`group_writes` makes the lamp expect to go off, and
-:func:`group_has_written` switches it on again.
+each of the other members instead. Failing that, :func:`group_writes` makes the lamp expect to go off, and
+:func:`group_has_written` switches the lamp on again.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kvnode.model.outcomes import Result, unmarked
 
 
 def resists(device: DeviceState, write: SharedWrite) -> bool:
-    """Return True if this device is held, and a write to its group would change it."""
+    """Return True if the device is held, and a write to its group would change the device."""
     is_held = device.safety.ruling is not None or device.choices.is_held
     if not is_held or groups.overrides_holds(write):
         return False
@@ -28,7 +28,7 @@ def resists(device: DeviceState, write: SharedWrite) -> bool:
 
 
 def sent_to_members(device: DeviceState, part: PartState, result: Result) -> None:
-    """End a write to this group that has gone to some of its members instead. The group will not confirm it."""
+    """End a write to a group that has gone to some members instead. The group will not confirm the write."""
     delivery = part.writing
     write_results.accepted(device, part, None)
     if delivery is not None:
@@ -36,7 +36,7 @@ def sent_to_members(device: DeviceState, part: PartState, result: Result) -> Non
 
 
 def sent_for_group(device: DeviceState, part: PartState, value: Any) -> None:
-    """Await a member's answer to the value that it got in its group's place, so that a lost message is sent again."""
+    """Await a member's answer to a value sent in the group's place, so that a lost message is sent again."""
     habits = part.traits.habits
     is_single = part.traits.rules.is_action or habits.sends_once or habits.needs_cause(value)
     is_busy = part.delivery is not None or part.writing is not None or part.slots.is_locked
@@ -94,7 +94,7 @@ def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) 
 
 
 def _accept_agreeing(device: DeviceState, write: SharedWrite, *, is_choice: bool) -> bool:
-    """Make a group's value apply after a member's safety hold, if it agrees with that. Returns True if so."""
+    """Let a group's value apply after a member's safety hold. Return False unless the value agrees with the hold."""
     if device.choices.is_held or any(groups.is_against(write, part) for part in device.parts.values()):
         return False
     has_agreed = False
@@ -109,7 +109,7 @@ def _accept_agreeing(device: DeviceState, write: SharedWrite, *, is_choice: bool
 
 
 def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
-    """Expect a write to a member to change the state of this group, and do not try to undo that."""
+    """Expect a write to a member to change the state of the group, and do not undo the change."""
     power = write.traits.habits.power(write.delivery.value)
     for part in device.parts.values():
         effect = classification.effect_of(write, power if part is part.main else None, device.now)
@@ -119,7 +119,7 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
 
 
 def follow_group(device: DeviceState, part: PartState) -> None:
-    """Accept the value that a group has given to a member, or undo it during a hand hold."""
+    """Accept the value that a group has given to a member, or undo the change during a hand hold."""
     if device.choices.is_held:
         if not part.has(part.slots.own_value):
             part.losses.lose_value(Loss.GROUP)

@@ -29,14 +29,14 @@ def is_against(write: SharedWrite, part: PartState) -> bool:
 
 
 def overrides_holds(write: SharedWrite) -> bool:
-    """Return True for a write to a group that outranks the hand holds of its members, or that only stops them."""
+    """Return True for a write to a group that outranks the hand holds of the members, or that only stops motors."""
     return write.delivery.cause is Cause.SAFETY or write.traits.habits.name == STOP
 
 
 def for_member(writes: Iterable[SharedWrite], parts: Collection[PartState]) -> dict[PartState, Any] | None:
     """Translate the writes of one message to a group into values for the `parts` of one member.
 
-    Return None if only the group's own address can do that, as for a scene.
+    Return None if only the group's own address can have the effect, as for a scene.
     """
     by_name = {part.traits.habits.name: part for part in parts}
     values = {}
@@ -63,9 +63,9 @@ def _is_scene(write: SharedWrite, main: PartState) -> bool:
 
 
 def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> None:
-    """Stop pursuing a value that a write to a group or a member has undone, unless it has yet to go out.
+    """Stop pursuing a value that a write to a group or a member has undone, unless the value has yet to go out.
 
-    A wish ends for good, unless the write `is_choice` of a person: then it returns after a release.
+    A wish ends for good, unless the write `is_choice` of a person: then the wish returns after a release.
     """
     delivery = part.delivery
     if delivery is not None and (not delivery.attempts or delivery.cause in PROTECTIVE):

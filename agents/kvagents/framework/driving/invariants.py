@@ -1,6 +1,6 @@
 """Checks the invariants that stand beside the fields of a device's parts. Pure.
 
-They hold after ``DeviceMachine.effects``. Simulators and tests check them then; a running house does not.
+Simulators and tests call :func:`check_device` after each ``DeviceMachine.effects``; a running house does not.
 """
 
 from __future__ import annotations

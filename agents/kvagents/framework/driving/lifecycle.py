@@ -36,7 +36,7 @@ def start(
     was_down: bool = False,
     may_be_outdated: bool = False,
 ) -> PartState:
-    """Start the binding of an output, and return the part that stands for it in all other events.
+    """Start the binding of an output, and return the part that stands for the output in all other events.
 
     `was_down` means that the house may have lost its power since the record was written. `may_be_outdated`
     means that a newer record may have been lost with another host's store.
@@ -143,7 +143,7 @@ def _end_missing_lease(device: DeviceState, part: PartState, *, is_first_start: 
 
 
 def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
-    """Open the error of a door again, unless someone has moved it since it failed."""
+    """Open the error of a stopped door again, unless someone has moved the door since."""
     last = part.records.current.last
     choice = device.choices.current
     if last is None or not part.traits.habits.is_door:
@@ -172,5 +172,5 @@ def leave(device: DeviceState, part: PartState, reason: Reason = Reason.AGENT_ST
 
 
 def await_hosts(device: DeviceState, part: PartState, awaits: bool) -> None:
-    """Note that another host has yet to return from a power cut, or that it has."""
+    """Note whether another host has yet to return from a power cut."""
     part.outages.await_hosts(awaits, device.now)

@@ -4,14 +4,14 @@ The parts of a device, such as a lamp's switch and brightness, share the answer 
 
     safety hold  >  fail-safe value  >  hand hold  >  a person's choice  >  a rule's wish  >  the last value
 
-Events fill and clear each part's slots. ``target`` picks the desired value from them, ``reconcile`` starts a delivery
-when that changes, and ``delivery`` gets it to the device. This file lists the events and their handlers.
+Events fill and clear each part's slots. ``target`` picks the desired value, ``reconcile`` starts a delivery when the
+target changes, and ``delivery`` gets the value to the device. This file lists the events and their handlers.
 
 For each event, call ``tick``, then the event, and then carry out the ``effects``. A lamp is switched on like this::
 
     machine.commanded(part, on)        # the command fills the request slot
     machine.next(part)                 # returns a Write, which the driver sends
-    machine.accepted(part, None)       # the bus has taken it, so the lamp's report is awaited
+    machine.accepted(part, None)       # the bus has taken the write, so the lamp's report is awaited
     machine.reported(part, True, 0.0)  # effects() now has a Save, with the outcome "done"
 
 docs/internals/outputs.md has the terms and the reasons.

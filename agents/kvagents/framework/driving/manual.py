@@ -1,6 +1,6 @@
 """Applies what people do: choices, hand holds and releases. ``choices`` stores the result. Pure.
 
-A person's command becomes a choice only once it has gone out, so that one which is refused does not overrule the
+A person's command becomes a choice only after going out, so that a refused command does not overrule the
 rules. A hand hold is in force even if the device cannot be reached.
 
 For example, a person holds a heater off for an hour. When the bus accepts the write, :func:`choose_by_command` records
@@ -24,7 +24,7 @@ from kvnode.model.outcomes import Outcome, Result, unmarked
 
 
 def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:
-    """Record a person's command as a choice, once it has gone out or the device has reacted to it."""
+    """Record a person's command as a choice, once the command has gone out or the device has reacted."""
     command = delivery.command
     choices = device.choices
     if command is None or command.is_automatic or delivery.cause is not Cause.COMMAND:
@@ -99,7 +99,7 @@ def end_choice(device: DeviceState, since: datetime | None) -> None:
 
 
 def count_hold(device: DeviceState) -> None:
-    """Update the time that is left of the hand hold, and end the hold if it has run out."""
+    """Update the remaining time of the hand hold, and end a hold that has run out."""
     if device.choices.count_hold(device.now, device.wall):
         end_choice(device, device.choices.current.since)
         for part in device.parts.values():
@@ -125,14 +125,14 @@ def reinstate_hold(device: DeviceState, part: PartState) -> None:
 
 
 def is_waiting_hold(device: DeviceState, part: PartState, command: Command, age_s: float) -> bool:
-    """Return True for a hand hold that has waited for the agent, and that is neither over nor replaced."""
+    """Return True for a hand hold that has waited for the agent, and is neither over nor replaced."""
     since = device.choices.current.since
     is_replaced = since is not None and since > command.written
     return age_s < command.mark.hold_s and not is_replaced and part.result(command) is None
 
 
 def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_s: float) -> None:
-    """Put a hand hold in force although its value has not gone out. A door is held where it is."""
+    """Put a hand hold in force although its value has not gone out. A door is held at its present position."""
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
     hold_s = min(hold_s, MAX_HOLD_S)
@@ -151,7 +151,7 @@ def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_
 
 
 def _make_hold(part: PartState, delivery: Delivery) -> None:
-    """Turn the delivery of a person's command into that of a hand hold, which has no age unless it moves a door."""
+    """Turn the delivery of a person's command into a hand hold's. Only a door's delivery then still expires."""
     delivery.become_hand_hold(is_ageless=not part.traits.habits.needs_cause(delivery.value))
     part.slots.hold(delivery.target, is_delivering=part.delivery is not None)
     part.watchdog.stop_timer()

@@ -1,4 +1,4 @@
-"""Follows a device that takes time to reach its value: it comes closer, turns back, or never arrives. Pure."""
+"""Follows a device that takes time to reach its value, and comes closer, turns back, or never arrives. Pure."""
 
 from __future__ import annotations
 

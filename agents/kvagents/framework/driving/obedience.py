@@ -3,8 +3,8 @@
 A read-back that shows the write goes to the machine at once. So does a number that has moved towards the written one,
 which the device has rounded or limited. Otherwise the device is read again, for up to ``OBEY_S``.
 
-The wait never holds up the output's next write, which may be a safety hold. That write then overtakes the earlier one,
-and ``pending_writes`` decides which of them a reading belongs to.
+The wait never holds up the output's next write, which may be a safety hold. The new write then overtakes the old one,
+and ``pending_writes`` decides which write a reading belongs to.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ async def read_until(wanted: Any, read: Read) -> Any:
 
 
 class Obedience:
-    """Follows the writes of one output until they show. `wake` is set when the output has other work."""
+    """Follows the writes of one output until the device shows them. `wake` is set when the output has other work."""
 
     def __init__(self, part: PartState, wake: Wakeup) -> None:
         self._part: Final = part
@@ -69,10 +69,10 @@ class Obedience:
         self._pending.withdraw_last()
 
     def note_reading(self, value: Any) -> None:
-        """Note a reading, before the machine gets it.
+        """Note a reading, before the machine does.
 
         The machine stops expecting an answer once the device has the last value. An overtaken write that showed
-        after that would count as a person's doing, so the expectation is renewed.
+        later would count as a person's doing, so the expectation is renewed.
         """
         now = SYSTEM.steady()
         pending = self._pending.values(now)

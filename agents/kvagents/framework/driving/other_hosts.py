@@ -3,7 +3,7 @@
 A command that either host has executed is not repeated, and the later decision of a person counts.
 
 For example, a person holds a lamp on through host A. Host B is cut off from A, sees the lamp come on, and records a
-wall switch. When they meet, B finds that A's hold explains what it has seen, and adopts the hold although its own
+wall switch. When the hosts meet, B finds that A's hold explains the change, and adopts the hold although B's own
 choice is later. docs/internals/election.md has the other cases.
 """
 
@@ -20,7 +20,7 @@ from kvnode.model.outcomes import Outcome
 
 
 def merge(device: DeviceState, part: PartState, record: Record) -> None:
-    """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
+    """Take the record of another instance. An executed command is not repeated, and a newer choice counts."""
     applied = part.applied
     own_time = part.records.current.time
     has_repeated_old_wish = part.outages.was_down and applied is not None and predates_power_cut(part, applied)
@@ -47,7 +47,7 @@ def merge(device: DeviceState, part: PartState, record: Record) -> None:
 
 
 def _take_back_wish(device: DeviceState, part: PartState, other: Decision) -> None:
-    """Undo a wish that was put back after a power cut, although the other host had replaced it."""
+    """Undo a wish that was put back after a power cut, although the other host had replaced the wish."""
     if part.received.wish is None or other.goal is None:
         return
     if part.has(other.goal) or device.choices.is_held:
@@ -80,7 +80,7 @@ def adopt_last_value(device: DeviceState, part: PartState, other: Decision) -> N
 def _may_have_been_received(part: PartState, record: Record) -> bool:
     """Return False if the last command in another host's record has gone unanswered, and can safely be sent again.
 
-    A broker takes a command even if it is cut off from the device.
+    A broker takes a command even while the device is cut off.
     """
     habits = part.traits.habits
     decision = record.decision

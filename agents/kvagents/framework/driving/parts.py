@@ -1,4 +1,4 @@
-"""The data of a device's state machine: what it keeps for each part, and what comes out. Pure.
+"""The data of a device's state machine: the state of each part, and the effects. Pure.
 
 Times are monotonic seconds, and None stands for an unknown value.
 """
@@ -35,7 +35,7 @@ from kvnode.model.outcomes import Last, Outcome, Result
 
 @dataclass(frozen=True, slots=True)
 class Traits:
-    """An output, as its agent describes it to ``drive``. An output that `is_read` has readings."""
+    """An output, as described to ``drive``. An output that `is_read` has readings."""
 
     src: Path
     rules: OutputRules
@@ -63,7 +63,7 @@ class Traits:
         return self.rules.is_action or self.habits.moves_once(value)
 
     def is_ageless(self, value: Any) -> bool:
-        """Return True if a command with this value is carried out however old it is."""
+        """Return True if a command with this value never gets too old."""
         rules = self.rules
         is_due_anyway = rules.renew_within_s is not None and value == rules.fail_safe
         return (rules.restore or is_due_anyway) and not self.habits.needs_cause(value)
@@ -226,7 +226,7 @@ class PartState:
 
     @property
     def is_left_on(self) -> bool:
-        """True if the relay of a door reports "on", although nothing has asked for that."""
+        """True if the relay of a door reports "on" without a request."""
         return self.traits.habits.opens_a_way and self.reports.value is True and not self.slots.own_value
 
     @property
@@ -295,7 +295,7 @@ class PartState:
         return habits.is_close(value, self.reports.value)
 
     def is_door_sent_away_from(self, position: Any, now: float) -> bool:
-        """Return True for a door that has just been sent elsewhere. With one contact, it reads open until it shuts."""
+        """Return True for a door that has just been sent elsewhere. A door with one contact reads open until shut."""
         habits = self.traits.habits
         if not habits.is_door or self.applied is None:
             return False
@@ -312,7 +312,7 @@ class PartState:
 
 
 class Rollback(NamedTuple):
-    """A delivery that has gone out, with the state from before. `choice` is the ID of the choice that it has made."""
+    """A delivery that has gone out, with the state from before. `choice` is the ID of the resulting choice."""
 
     part: PartState
     delivery: Delivery
@@ -323,7 +323,7 @@ class Rollback(NamedTuple):
 
     @property
     def has_failed(self) -> bool:
-        """True if the delivery has failed, and the device is as it was."""
+        """True if the delivery has failed, and the device is unchanged."""
         result = self.part.result(self.delivery.command)
         if result is None or self.delivery.cause is Cause.HAND_HOLD or self.part.has(self.delivery.value):
             return False
@@ -331,7 +331,7 @@ class Rollback(NamedTuple):
 
 
 class SharedWrite(NamedTuple):
-    """A write to a group as its members see it, or the other way round."""
+    """A write to a group as seen by the members, or the other way round."""
 
     traits: Traits
     delivery: Delivery
@@ -352,14 +352,14 @@ class Ask(NamedTuple):
 
 
 class Save(NamedTuple):
-    """Write a record, no later than the reading that has caused it."""
+    """Write a record, no later than the reading behind the change."""
 
     src: Path
     record: Record
 
 
 class ErrorUpdate(NamedTuple):
-    """Open the error for the commands of a part; without a code, close it."""
+    """Open the error for the commands of a part. Without a code, close the error."""
 
     part: Path
     code: str | None = None

@@ -1,7 +1,7 @@
 """Holds a delivery back after a power cut or another outage, while its cause may be outdated. Pure.
 
 For example, a rule had wished a pump on before the power failed. The wish is still in the tree at the next start, but
-the tank may be full by now. So it waits until the rule has had time to read its sensors.
+the tank may be full by now. So the wish waits until the rule has had time to read its sensors.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from kvagents.framework.driving.target import Cause, Target
 from kvnode.model.holds import LAPSE
 
 INPUTS_S: Final = 10.0
-"""After an outage, a wish that may be outdated waits this long for its rule's inputs, which may replace it."""
+"""After an outage, a wish that may be outdated waits this long for its rule's inputs."""
 MAX_RETURNS: Final = 3
-"""It waits at this many returns at most, so that it still reaches a device that keeps dropping out."""
+"""A wish waits at this many returns at most, and so still reaches a device that keeps dropping out."""
 
 
 def may_write_at(part: PartState, delivery: Delivery) -> float:

@@ -1,11 +1,11 @@
 """Starts and ends deliveries so that each part gets its desired value. Pure.
 
-Events do not send anything themselves. They change a part's slots, or note a loss if the slots are right
+Events send nothing themselves. An event changes a part's slots, or notes a loss if the slots are right
 and the device is wrong. :func:`pursue_targets` runs after each event and draws the consequences.
 
-For example, a rule wishes a valve open, and a leak puts a safety hold on it. The hold fills the safety slot and notes
+For example, a rule wishes a valve open, and a leak causes a safety hold. The hold fills the safety slot and notes
 a loss. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
-It is not due, because it has been delivered before, but the loss has it delivered once more.
+The wish is not due, having been delivered before, but the loss causes another delivery.
 
 ``target`` defines the slots, and ``part.losses`` the losses. docs/internals/outputs.md has the terms.
 """
@@ -22,7 +22,7 @@ from kvnode.model.causes import Reason
 
 
 def pursue_targets(device: DeviceState) -> None:
-    """Start a delivery where the target has changed or the device has lost it. End those without a target."""
+    """Start a delivery where the target has changed or is lost. End the deliveries that have no target."""
     if device.rollback is not None and device.rollback.part.delivery is not device.rollback.delivery:
         write_results.roll_back_if_failed(device, device.rollback)
     for part in device.parts.values():
@@ -49,7 +49,7 @@ def pursue_targets(device: DeviceState) -> None:
 
 
 def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None:
-    """Give a part the value that it has lost. A device that is to be off gets nothing that switches it on."""
+    """Give a part its lost value. A device that is to be off gets no value that would switch the device on."""
     loss = part.losses.take_reason()
     if part.delivery is not None or part.traits.rules.is_action:
         return
@@ -75,7 +75,7 @@ def end_first_reading(device: DeviceState, part: PartState) -> None:
 
 
 def restore(device: DeviceState, *, was_away: bool) -> bool:
-    """Mark the values that the device may have lost. Returns True if it gets any back.
+    """Mark the values that the device may have lost. Return True if any value will be restored.
 
     A door keeps its position without power, and its relay must not pulse again.
     """

@@ -1,6 +1,6 @@
 """Fills and clears the two lowest slots of a part: its request, and its last value. Pure.
 
-A *standing* request is a wish or a hand hold. Unlike an ordinary command, it has no age, and applies again whenever
+A *standing* request is a wish or a hand hold. A standing request has no age, and applies again whenever
 the device has lost its value.
 """
 
@@ -35,7 +35,7 @@ def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
 
 
 def end_standing(device: DeviceState, part: PartState) -> None:
-    """Leave the output as it is, but no longer pursue the wish or hand hold."""
+    """Leave the output unchanged, but no longer pursue the wish or hand hold."""
     if part.slots.has_standing_request:
         if part.delivery is not None and part.delivery is not part.applied and not part.slots.is_locked:
             for sibling in device.parts.values():  # it never got the value
@@ -67,7 +67,7 @@ def keep_for_restore(part: PartState) -> None:
 
 
 def keep_reported_value(part: PartState) -> None:
-    """Accept the value that a person or a group has given to a part, as one that ``restore`` brings back."""
+    """Accept the value that a person or a group has given to a part. ``restore`` then brings back this value."""
     slots = part.slots
     value = part.reports.value
     slots.remember(value)
@@ -86,7 +86,7 @@ def set_last_value(part: PartState, value: Any) -> None:
 
 
 def replace_own_value(part: PartState, value: Any) -> None:
-    """Make a value that came past the agent, and agrees with a safety hold, the one that applies after the hold."""
+    """Let a value that came past the agent, and agrees with a safety hold, apply after the hold."""
     set_last_value(part, value)
     if not part.watchdog.is_leased:
         part.slots.keep(value)

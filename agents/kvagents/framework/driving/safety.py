@@ -1,4 +1,4 @@
-"""Fills the safety slots of a device, and undoes changes against them. Pure."""
+"""Fills the safety slots of a device, and undoes changes against a safety hold. Pure."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ class Safety:
         self.ruling: SafetyHold | None = None
         """The hold that prevails at the device."""
         self._held: dict[PartState, SafetyHold] = {}
-        """The holds in force: the ruling one, and those at other parts that do not contradict it."""
+        """The holds in force: the ruling hold, and the compatible holds at other parts."""
 
     def enforce(self) -> None:
-        """Fill the safety slots. The hold of the highest rank rules, and those that contradict it wait."""
+        """Fill the safety slots. The hold of the highest rank rules, and contradicting holds wait."""
         ruler = _ruling_part(self._parts)
         ruling = None if ruler is None else ruler.received.hold
         self.ruling = ruling
@@ -94,7 +94,7 @@ class Safety:
         restore_after_hold(part)
 
     def insist(self, part: PartState, target: Target) -> None:
-        """Undo a change against a safety hold, more slowly if it keeps coming."""
+        """Undo a change against a safety hold, more slowly each time."""
         now = self._sender.now
         delivery = part.delivery
         if delivery is None:
@@ -105,14 +105,14 @@ class Safety:
         delivery.hasten(part.tried_at + backoff_s(delivery.attempts, 0.5, LONGEST_REACTION_S))
 
     def turn_back(self) -> None:
-        """Send a held blind its position again after a key has set it off. It may not report until it has stopped."""
+        """Send a held blind its position again after a key press. A blind may not report while moving."""
         for part in self._parts.values():
             habits = part.traits.habits
             if part.slots.safety is not None and habits.kind == "cover" and not habits.opens_a_way:
                 self.insist(part, part.slots.safety)
 
     def correct(self, moved: PartState, before: Any) -> None:
-        """Undo changes against a safety hold. A door is brought back only if it had arrived, and its relay never."""
+        """Undo changes against a safety hold. A door is brought back only after arriving, and a door's relay never."""
         for part in self._parts.values():
             target = part.slots.safety
             habits = part.traits.habits
@@ -134,7 +134,7 @@ class Safety:
                 self.report_unmoved_door(part)
 
     def report_unmoved_door(self, part: PartState) -> None:
-        """Open an error for a door that is not where an earlier run's hold demands, if this run will not move it."""
+        """Open an error for a door that defies an earlier run's hold, if this run will not move the door."""
         target = part.slots.safety
         habits = part.traits.habits
         position = part.reports.value
@@ -159,7 +159,7 @@ def _ruling_part(parts: dict[Path, PartState]) -> PartState | None:
 
 
 def _must_wait(part: PartState, ruler: PartState) -> bool:
-    """Return True if the safety hold of a part contradicts the one that rules."""
+    """Return True if the safety hold of a part contradicts the ruling hold."""
     if part.received.hold is None or ruler.received.hold is None:
         return False
     return ruler.contradicts(ruler.received.hold.value, part, part.received.hold.value)
@@ -201,7 +201,7 @@ def restore_after_hold(part: PartState) -> None:
 
 
 def value_after_hold(part: PartState, ruling: SafetyHold, choice: Decision) -> Any:
-    """Return the value that a part would have if the safety hold ended now, or None if that is unknown."""
+    """Return the value that a part would have if the safety hold ended now, or None for an unknown value."""
     main = part.main
     then = ruling.then if choice.hold is None else {}
     if part.traits.src in then:

@@ -1,8 +1,8 @@
 """The value that a part of a device should have now. Pure.
 
 As in BACnet's priority array, events only fill or clear slots, and :meth:`Slots.desired` picks the first one in force.
-Hand holds, commands and wishes share one slot. They are not ranked against each other by priority or by time: a wish
-takes the slot only if it names the person's last choice. See ``choices``.
+Hand holds, commands and wishes share one slot, and are not ranked against each other by priority or by time: a wish
+takes the slot only by naming the person's last choice. See ``choices``.
 """
 
 from __future__ import annotations
@@ -71,9 +71,9 @@ class Slots:
     fail_safe: Target | None = None
     """Invariant: filled only for an output with ``fail_safe``."""
     request: Target | None = None
-    """The hand hold, command or wish that was admitted last. Invariant: a hand hold is here only while it lasts."""
+    """The hand hold, command or wish that was admitted last. Invariant: a hand hold leaves the slot at its end."""
     last_value: Target = field(default_factory=lambda: Target(None, Cause.RESTORE, is_due=False))
-    """The value to go back to without a request. The value is None while it is unknown."""
+    """The value to go back to without a request. None stands for an unknown value."""
 
     def desired(self) -> Target | None:
         """Return the part's target, or None to leave the part alone. Invariant: none is due after an event."""
@@ -104,14 +104,14 @@ class Slots:
             self.request = target
 
     def end_wish(self) -> bool:
-        """Keep a wish's value only as one that the device has had. Return False if no wish is in force."""
+        """Turn a wish into a value to restore. Return False if no wish is in force."""
         if self.request is None or self.request.cause is not Cause.WISH:
             return False
         self.request.cause = Cause.RESTORE
         return True
 
     def keep(self, value: Any) -> None:
-        """Request a value that the device has already, so that it is sent only if the device loses it."""
+        """Request a value that the device has already. The value is sent only after a loss."""
         self.request = Target(value, Cause.RESTORE, is_due=False)
 
     def withdraw(self) -> None:

@@ -1,7 +1,7 @@
 """Does the work that is caused by time and not by an event. Pure.
 
-A timer is a field with a monotonic time, which is infinite while the timer is off. To add one, handle it in
-:func:`next_task` and list it in :func:`deadline`, or the driver will sleep through it.
+A timer is a field with a monotonic time, which is infinite while the timer is off. Handle a new timer in
+:func:`next_task` and list the timer in :func:`deadline`, or the driver will oversleep.
 """
 
 from __future__ import annotations

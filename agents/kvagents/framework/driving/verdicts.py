@@ -1,10 +1,10 @@
 """Judges an attempt by the habits of its device, and names the next step of the delivery. Changes nothing. Pure.
 
-A relay either has the value or gets it again. The other devices differ like this:
+A relay either has the value or is set again. The other devices differ like this:
 
 * A dimmer or a thermostat may round or limit a number, which is then ``adjusted``.
-* A door gets one attempt, since a second one could move it unattended. Its read-back comes before it has moved.
-* An action has no state, so it is ``sent`` as soon as the bus accepts it.
+* A door gets one attempt, since a second attempt could move the door unattended. The read-back precedes the movement.
+* An action has no state, and is ``sent`` as soon as the bus accepts the write.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ BAD_VALUES: Final = frozenset({"bad_value", "conversion", "out_of_range", "value
 NOT_SENT: Final = frozenset({"offline", "no_node", "unavailable"})
 """Errors after which a write has certainly had no effect."""
 _UNREACHED: Final = NOT_SENT | OUT_OF_REACH | {"not_found"}
-"""Errors of a device that has not refused the write, and may take it when it returns."""
+"""Errors of a device that has not refused the write, and may take the write after returning."""
 
 
 class Step(Enum):
@@ -42,7 +42,7 @@ class Step(Enum):
     ABORT = auto()
     """Finish, and make sure that nothing but a new command leads to another attempt."""
     NONE = auto()
-    """It has ended already, and keeps its outcome."""
+    """The delivery has ended already, and keeps its outcome."""
 
 
 class Verdict(NamedTuple):
@@ -58,10 +58,10 @@ class Refusal(NamedTuple):
     result: Result
     needs_error: bool
     may_have_acted: bool
-    """True if it may have had an effect that must not be repeated."""
+    """True if the write may have had an effect that must not be repeated."""
     is_final: bool
     is_unreached: bool
-    """True if the device may take the value when it returns."""
+    """True if the device may take the value after returning."""
 
 
 def of_write(part: PartState, delivery: Delivery, answer: Any, *, is_reached: bool) -> Verdict:
@@ -114,7 +114,7 @@ def of_refusal(part: PartState, delivery: Delivery, error: Failed, now: float) -
 
 
 def _of_miss(part: PartState, delivery: Delivery, result: Result, *, is_final: bool) -> Verdict:
-    """Judge a device that does not have the value: accept that, or send it again."""
+    """Judge a device that does not have the value: accept the difference, or send the value again."""
     habits = part.traits.habits
     if habits.moves_once(delivery.value):
         return _of_door(part, _as_final(part, delivery, result))
@@ -153,12 +153,12 @@ def grace_s(part: PartState, delivery: Delivery) -> float:
 
 
 def may_yet_change(part: PartState, delivery: Delivery, answer: Any) -> bool:
-    """Return True for a thermostat that has not answered. The write may move it although it has the value."""
+    """Return True for a thermostat that has not answered. The write may yet change a setpoint that is right now."""
     return answer is None and part.traits.habits.is_temperature and not delivery.has_reported
 
 
 def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
-    """Turn ``adjusted`` into ``failed`` unless the number is near the one that was asked for, or may be a limit."""
+    """Turn ``adjusted`` into ``failed`` unless the number is near the wanted number, or may be a limit."""
     wanted = delivery.value
     reported = result.took
     before = delivery.before

@@ -1,12 +1,12 @@
 """Decides which wishes of rules are carried out. Pure.
 
-A wish is a command without an age. It names the last choice of a person that its rule knew of, and is granted unless
-there is a choice that it does not name. It is kept when it is overruled, and :func:`judge` looks at it again whenever
+A wish is a command without an age. A wish names the last choice of a person that its rule knew of, and is granted
+unless there is a later choice. An overruled wish is kept, and :func:`judge` considers the wish again whenever
 the choice or a hold changes.
 
-For example, a rule wishes a lamp on, and a person switches it off at the wall. That is a choice, which the wish does
+For example, a rule wishes a lamp on, and a person presses the wall switch. The press is a choice, which the wish does
 not name, so the lamp stays off even if the wish arrives again. The rule's next edge makes a wish that names the choice.
-That wish is granted, and ends the choice.
+The new wish is granted, and ends the choice.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ AT_THE_DEVICE: Final = "it was changed at the device"
 
 
 def take(device: DeviceState, part: PartState, wish: Command) -> None:
-    """Note a wish, and grant it unless it is overruled."""
+    """Note a wish, and grant the wish unless a choice or a hold objects."""
     if part.received.on_wish(wish):
         part.outages.on_new_wish(device.now, is_late=device.wall - wish.written > LATE)
     if part.received.outdated != wish.dot and not contest(part, wish, device.sender):
@@ -105,7 +105,7 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
 
 
 def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason | None) -> None:
-    """Put a wish in the request slot. That ends the choice, and requests of other parts that contradict it."""
+    """Put a wish in the request slot, which ends the choice and the contradicting requests of other parts."""
     is_due = not _was_delivered(part, wish)
     expires = math.inf
     if not part.traits.habits.needs_cause(wish.value):
@@ -132,7 +132,7 @@ def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason |
 
 
 def _was_delivered(part: PartState, wish: Command) -> bool:
-    """Return True if a wish needs no further attempt, as when a restart finds it in the tree."""
+    """Return True if a wish needs no further attempt, as when a restart finds the wish in the tree."""
     known = part.result(wish)
     habits = part.traits.habits
     is_single = habits.sends_once or habits.needs_cause(wish.value)

@@ -1,6 +1,6 @@
 """Updates who decides when the bus has accepted or refused a write. ``delivery`` handles the retries. Pure.
 
-An accepted write takes effect at once, although the device may never obey it. A ``Rollback`` keeps what it replaced.
+An accepted write takes effect at once, although the device may never obey. A ``Rollback`` keeps the earlier state.
 
 For example, a rule wishes a plug on, and a person sends "off". The broker accepts the message, so the command is a
 choice, and the wish is overruled. The plug stays on, and the command fails in the end. Then the choice is rolled back,

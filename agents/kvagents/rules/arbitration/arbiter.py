@@ -1,6 +1,6 @@
 """Computes which rules prevail at one device. Pure.
 
-Two bids *conflict* if they are for the same part, or if one undoes the other, as "off" does with "60 %". There are
+Two bids *conflict* if both are for the same part, or if one undoes the other, as "off" does with "60 %". There are
 three sorts of bid:
 
 * A *claim* is the bid of an active state rule, one with ``while`` or ``during``. A claim holds back weaker bids for as
@@ -63,7 +63,7 @@ class Arbiter:
         return None
 
     def due(self, ended: Sequence[Bid]) -> list[Bid]:
-        """Return the bids whose turn has come: new ones, those that had to wait, and the heirs of `ended` ones."""
+        """Return the bids whose turn has come: new bids, waiting bids, and the heirs of the `ended` bids."""
         free = [bid for bid in self.bids if self.blocker(bid) is None]
         return [bid for bid in free if bid.want.is_waiting or self._inherits(bid, ended)]
 
@@ -115,7 +115,7 @@ def _strongest(bids: list[Bid], strength: Callable[[Bid], Any], beats: Callable[
 
 
 def _predates_pause(bid: Bid, now: datetime) -> bool:
-    """Return True for a wish of a paused rule, unless it undoes a run that the pause has cancelled."""
+    """Return True for a wish of a paused rule, except for the undoing of a run that the pause has cancelled."""
     rule = bid.rule
     if rule.paused_until is None or rule.paused_until <= now:
         return False

@@ -7,7 +7,7 @@
                      ^            | postpone: ``hands`` keeps the value back, until end_postponement
                      | wait       | withhold: the turn has come too late for a door
 
-At any time, give_way ends a bid in favour of a newer one. ``arbiter`` says whose turn it is.
+At any time, give_way ends a bid in favour of a newer bid. ``arbiter`` decides the turns.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class Bid:
 
     @property
     def needs_cause(self) -> bool:
-        """True if the value may be sent only at the moment at which its rule asks for it."""
+        """True if the value may be sent only at the moment of its rule's request."""
         return self.write.needs_cause(self.want.value)
 
     @property
@@ -108,7 +108,7 @@ class Bid:
     # -- transitions -----------------------------------------------------------------------------------------------
 
     def place(self, *, is_enforced: bool) -> list[Bid]:
-        """Replace the rule's own bids that this bid undoes, and return the overrides that end by that.
+        """Replace the rule's own bids that this bid undoes, and return the overrides that end as a result.
 
         A hold that `is_enforced` by the device's agent needs no turn.
         """
@@ -194,7 +194,7 @@ def keep_only(state: State, outputs: Container[Path]) -> None:
 
 
 def on_do(state: State, last_wants: Mapping[Path, Want]) -> None:
-    """Drop the bids of the last run when ``do`` begins, apart from those that have just undone that run."""
+    """Drop the bids of the last run when ``do`` begins, apart from the bids that have just undone the run."""
     state.wants = {path: want for path, want in state.wants.items() if want is not last_wants.get(path)}
     state.former_authors = []
 

@@ -1,22 +1,22 @@
 """Delivers a timed value or a door's value to its device, or else reports an error. Pure.
 
 A command lasts for a minute, and a device can be away for longer. So the value of an ``at`` is a *debt* until the
-device confirms the value, or a person or a newer value replaces it. The value is sent again until ``late`` is over. The
+device confirms the value, or a person or a newer value takes over. The value is sent again until ``late`` is over. The
 debt is then *given up*, and its rule has an error for as long as the device differs::
 
     time    event                               stage       error
-    22:00   "pump off" fails: it is offline     sent
+    22:00   "pump off" fails: pump offline      sent
     22:01   its agent gives the command up      open
     22:04   the pump is back                    sent
-    22:04   it confirms                         settled
+    22:04   the pump confirms                   settled
     or
-    22:10   it is still away                    given up    the pump is still on
+    22:10   the pump is still away              given up    the pump is still on
 
-A door's value is a debt too, whatever has caused it. An opening is never sent later. A closing is, if it has never
+A door's value is a debt too, whatever the cause. An opening is never sent later. A closing is, if the command has never
 reached the door and the rule has a ``late`` of its own: once, on a live reading, and while ``if`` still holds.
 
-A wish for anything but a door needs none of this, because the device's agent keeps it. Its debt is settled at once. A
-settled debt stays in the rule's state, so that an older time which is made up for later does not undo it.
+A wish for anything but a door needs none of this: the device's agent keeps the wish, so the debt is settled at once. A
+settled debt stays in the rule's state, so that an older time which is made up for later does not undo the value.
 """
 
 from __future__ import annotations
@@ -122,7 +122,7 @@ class Debts:
     # -- review ----------------------------------------------------------------------------------------------------
 
     def review(self, device: Path, now: datetime) -> datetime | None:
-        """Pay, settle or give up the debts at a device. Return when to review it again if nothing happens."""
+        """Pay, settle or give up the debts at a device. Return the time of the next review, if any."""
         times = []
         for running in self._outputs.writers(device):
             for write in running.rule.devices.get(device, ()):
@@ -236,7 +236,7 @@ class Debts:
         return has_moved or write.path in bid.running.state.shut_doors
 
     def _can_pay(self, bid: Bid, debt: Debt, now: datetime) -> bool:
-        """Return True if it is time for another attempt: at the device's return, or when the last one has expired."""
+        """Return True if another attempt is due: at the device's return, or when the last attempt has expired."""
         write = bid.write
         reading = self._facts[write.path]
         if self._facts.awaits_time_server or reading.problem == Quality.LOST or self._has_value(bid):
@@ -257,7 +257,7 @@ class Debts:
             return False
 
     def _note_if_shut(self, running: Running, door: Write) -> None:
-        """Remember that a door was last seen shut. If it is open after an outage, a person has opened it."""
+        """Remember that a door was last seen shut. If the door is open after an outage, a person has opened it."""
         debt = running.state.debts.get(door.path)
         is_pending = debt is not None and debt.is_pending
         reading = self._facts[door.path]
@@ -316,7 +316,7 @@ class Debts:
     # -- errors ----------------------------------------------------------------------------------------------------
 
     def _has_value(self, bid: Bid) -> bool:
-        """Return True if the last reading of a device has the value, be it live or not."""
+        """Return True if the last reading of a device has the value, even if the reading is not live."""
         wanted = bid.want.value
         reading = self._facts[bid.write.path].value
         if bid.write.habits.has_motor and is_number(wanted) and is_number(reading):
@@ -324,7 +324,7 @@ class Debts:
         return reading is not None and bid.write.habits.is_close(wanted, reading)
 
     def error(self, running: Running, now: datetime) -> RuleError | None:
-        """Report a value that was given up, while its device differs and no hold or active rule explains that.
+        """Report a value that was given up, while the device differs and no hold or active rule is the reason.
 
         A person who has answered a question counts on the door, and learns of its first failure.
         """
@@ -356,7 +356,7 @@ def cancel_all(state: State) -> None:
 
 
 def _is_debt(running: Running, write: Write, want: Want) -> bool:
-    """Return True for a timed level, and for the value of a door or a lock that shows where it is."""
+    """Return True for a timed level, and for the value of a door or a lock that reports its position."""
     if running.rule.is_on_trial or write.is_action or want.is_hold:
         return False
     if not write.needs_cause(want.value):

@@ -15,7 +15,7 @@ BaseValue = Callable[[Write], Any]
 
 
 def before_do(running: Running, base_value: BaseValue, enforced: Container[Path]) -> None:
-    """Note the base values. A safety rule needs them too, unless the command path is `enforced` by an agent.
+    """Note the base values. A safety rule needs base values too, unless the command path is `enforced` by an agent.
 
     An output that a run in progress has yet to restore keeps its note.
     """

@@ -1,7 +1,7 @@
 """The questions that a run asks, and the names ``answer`` and ``answered`` in its later steps.
 
 A run keeps its question among its given values, so another instance goes on waiting for the same one. A question that
-the run reads is open for as long as the run waits for it.
+the run reads is open for as long as the run waits for the answer.
 """
 
 from __future__ import annotations

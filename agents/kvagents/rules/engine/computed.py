@@ -16,7 +16,7 @@ from kvnode.model.literals import MISFIT, Misfit
 
 
 def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: datetime) -> None:
-    """Write the results that have changed. A value without a result is deleted, so that nothing trusts it."""
+    """Write the results that have changed. A value without a result is deleted, so that nothing trusts the value."""
     running.watch_clock(now)
     running.status.resolve()
     running.status.note(cause="compute", reason="its values are current")
@@ -59,7 +59,7 @@ def is_in_tree(running: Running, facts: Facts, path: Path) -> bool:
 
 
 def forget_overwritten(running: Running, facts: Facts) -> bool:
-    """Forget the results that the tree no longer has, so that they are written again. Return True if there were any.
+    """Forget the results that the tree no longer has, to have them written again. Return True if there were any.
 
     A value that another rule has set stays, or the two would take turns for ever.
     """

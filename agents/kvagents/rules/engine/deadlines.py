@@ -1,7 +1,7 @@
 """Corrects a rule's deadlines after a restart, and after a step of the clock. Pure.
 
 Deadlines are stored as times of day, but stand for delays. If a lamp has 2 minutes left and the clock is set back by an
-hour, its deadline moves back too. A stored deadline is never further away than the delay that it came from.
+hour, the deadline moves back too. A stored deadline is never further away than the length of its delay.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from kvagents.rules.model.stored import Correction
 
 
 class _Recalled(NamedTuple):
-    """Takes over stored deadlines, and keeps them for the first setting of the clock if `times` is given."""
+    """Takes over stored deadlines. `times`, if given, keeps the deadlines for the first setting of the clock."""
 
     times: StoredTimes | None
     now: datetime
@@ -41,7 +41,7 @@ class _Stepped(NamedTuple):
 
 
 def recall(running: Running, times: StoredTimes | None, now: datetime) -> None:
-    """Take over the deadlines in a stored state. `times` is None if this run has made them."""
+    """Take over the deadlines in a stored state. `times` is None for deadlines from this run."""
     _correct(running, _Recalled(times, now))
 
 

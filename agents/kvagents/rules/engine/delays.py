@@ -1,10 +1,10 @@
 """Carries the age of a cause across its ``for`` or ``linger``. Pure.
 
 The delay itself makes nothing late. But if the car came at some time during an outage, the garage must not open five
-seconds after it either.
+seconds after the outage either.
 
-Closing is different. A rule that closes the garage after three minutes needs to know only that it has been open for
-that long. So if the start or the end of its delay was hidden by an outage, it watches the whole delay again.
+Closing is different. A rule that closes the garage after three minutes needs to know only that the door has been open
+for so long. So if an outage has hidden the start or the end of the delay, the rule watches the whole delay again.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _ON_TIME: Final = timedelta(seconds=DEFAULT_COMMAND_AGE_S)
 
 
 def must_watch(steps: Sequence[Step], delay_s: float, late_by: timedelta) -> bool:
-    """Return True if steps would be too late to close a door, and a delay of their own can give them a new cause."""
+    """Return True if steps would be too late to close a door, and a new delay can give the steps a new cause."""
     return late_by > _ON_TIME and delay_s >= DEFAULT_COMMAND_AGE_S and only_closes(steps[:1])
 
 

@@ -30,7 +30,7 @@ def on_write(running: Running, write: Write, value: Any, now: datetime) -> None:
 
 
 def on_undo(running: Running, path: Path, value: Any) -> None:
-    """Record that an output has been set back. The time and the source stay those of the step."""
+    """Record that an output has been set back. The step's time and source stay."""
     if path in running.state.footprint:
         running.state.footprint[path].value = value
 
@@ -56,7 +56,7 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
 
 
 def note_undoing(running: Running, outputs: Outputs, now: datetime) -> None:
-    """Note the values that an interruption is about to undo, unless a person or a rule has replaced them."""
+    """Note the values that an interruption is about to undo, except where a person or a rule has taken over."""
     state = running.state
     for write in running.rule.writes:
         setting = state.footprint.get(write.path)
@@ -74,7 +74,7 @@ def undone(running: Running) -> dict[Path, Undone]:
 
 
 def forget_undone(running: Running) -> None:
-    """Leave the outputs as an interruption has left them, even if the run goes on."""
+    """Set no undone value again, even if the run goes on."""
     for setting in running.state.footprint.values():
         setting.undone = None
 

@@ -3,11 +3,11 @@
 Whatever the interruption was, the same three things follow. docs/internals/interruptions.md has the table.
 
 1. The run is resumed from its `progress`, unless its next step is too late.
-2. The rule is evaluated, which may end it. So are all others, since one of them may have a newer value.
-3. The rule catches up, by its footprint: it sets what the interruption has undone or an edit has changed, and releases
-   the outputs that it has dropped.
+2. The rule is evaluated, and may end. All other rules are evaluated too, since a rival may have a newer value.
+3. The rule catches up, by its footprint: the values that the interruption has undone or an edit has changed are set,
+   and the dropped outputs are released.
 
-For example, ``do: [{valve: true}, 10 min, {valve: false}]`` is stopped after 2 minutes. That closes the valve, and the
+For example, ``do: [{valve: true}, 10 min, {valve: false}]`` is stopped after 2 minutes. The valve is closed, and the
 footprint notes ``true`` as undone. After a start in minute 5, the valve opens again, and closes in minute 10.
 """
 
@@ -52,7 +52,7 @@ class Interruptions:
     # -- the run ---------------------------------------------------------------------------------------------------
 
     def resume(self, running: Running, question: Path | None, now: datetime) -> None:
-        """Take up the stored run of a rule. If it cannot go on, withdraw the `question` that it has waited for."""
+        """Take up the stored run of a rule. If the run cannot go on, withdraw the run's `question`."""
         footprints.on_resume(running)
         self.report_lost_time(running, now)
         self._resume(running, now)
@@ -96,7 +96,7 @@ class Interruptions:
         return is_away or setting.undone is not None or self._outputs.device_agents.has_lost(setting.command)
 
     def take_back(self, running: Running, values: Mapping[Path, Any], now: datetime) -> None:
-        """Correct the outputs that an outdated run has changed. Doors stay as they are."""
+        """Correct the outputs that an outdated run has changed. Doors do not move."""
         for write in {write.path: write for write in running.rule.writes if write.path in values}.values():
             if not write.is_action and not write.habits.needs_cause(values[write.path]):
                 self._executor.undo_write(running, write, values[write.path], now)
@@ -127,7 +127,7 @@ class Interruptions:
             self._report_missed(running, steps, progress.due)
 
     def _report_missed(self, running: Running, steps: Sequence[Step], due: datetime) -> None:
-        """Open an error for the rest of a run. For plain values, it lasts only while their devices differ."""
+        """Open an error for the rest of a run. For plain values, the error lasts only while the devices differ."""
         why = "the rest of a run was missed while the agent was down"
         if running.rule.is_state or not are_levels(steps):
             running.status.report(MISSED, why)
@@ -142,7 +142,7 @@ class Interruptions:
         return bool(can_skip_ahead and now < progress.end) or not running.is_too_late(progress.due, self._facts, now)
 
     def _switch_off_overdue(self, running: Running, steps: Sequence[Step], due: datetime, now: datetime) -> None:
-        """Switch off what the missed `steps` would have left off by now. The first of them was `due` at that time."""
+        """Switch off what the missed `steps` would have left off by now. `due` is the time of the first step."""
         overdue: dict[Path, Write] = {}
         due -= timedelta(seconds=steps[0].wait_s)
         for step in steps:
@@ -168,7 +168,7 @@ class Interruptions:
         return dropped
 
     def release(self, running: Running, dropped: Dropped, now: datetime) -> None:
-        """Give the dropped outputs their ends, and report one that cannot get it."""
+        """Give the dropped outputs their end values, and report an output without an end value."""
         for path, setting in dropped.items():
             if path in running.state.wants:
                 continue  # a run has set it just now
@@ -179,7 +179,7 @@ class Interruptions:
                 running.status.report(NOT_MOVED, f"{what}: an edit has taken it from the rule, so set it yourself")
 
     def catch_up(self, running: Running, now: datetime) -> None:
-        """Set what an interruption has undone or an edit has changed, once the rule knows that it goes on."""
+        """Set the values that an interruption has undone or an edit has changed, once the rule is known to go on."""
         state = running.state
         if not (state.is_edited or footprints.undone(running)) or self._must_wait(running, now):
             return
@@ -218,7 +218,7 @@ class Interruptions:
         return writes
 
     def _changed(self, running: Running, now: datetime) -> dict[Path, Write]:
-        """Return the actions up to the run's place that differ from those which were carried out."""
+        """Return the actions up to the run's place that differ from the executed actions."""
         rule = running.rule
         writes = {}
         for path, write in running.run.writes_in_force(list(running.run.steps)).items():

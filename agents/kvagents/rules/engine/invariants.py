@@ -1,6 +1,6 @@
 """Checks the invariants that stand beside the fields of a running rule. Pure.
 
-They hold after each step of the engine. Simulators and tests call :func:`check_rule` then; a running house does not.
+Simulators and tests call :func:`check_rule` after each step of the engine; a running house does not.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""Chooses the steps that a state rule takes when it loses its inputs, and when they return. Pure.
+"""Chooses the steps that a state rule takes at the loss and at the return of its inputs. Pure.
 
-A lost sensor justifies setting values, but no event and no door's movement. Those parts of ``else`` are held over. If
-the condition still holds at the return, the rule sets the values again that it had set by then, and the rest of an
+A lost sensor justifies setting values, but no event and no door's movement. Such parts of ``else`` are held over. If
+the condition still holds at the return, the rule sets its values from before the lapse again, and the rest of an
 interrupted sequence keeps its times. Nothing is replayed. With ``do: [{valve: true}, 10 min, {valve: false}]``::
 
     the sensor is away      at its return
     from minute 2 to 5      the valve opens again, and closes at minute 10
-    from minute 2 to 15     it stays closed
-    from minute 12 to 15    it stays closed
+    from minute 2 to 15     the valve stays closed
+    from minute 12 to 15    the valve stays closed
 """
 
 from __future__ import annotations

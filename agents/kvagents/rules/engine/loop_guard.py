@@ -1,7 +1,7 @@
 """Suspends rules that trigger one another without end. Pure.
 
-Each run carries the *chain* of rules that led to it. If rule a switches a lamp on when it goes off, and rule b switches
-it off when it goes on, the chain grows: a, b, a, b. Once it is longer than `MAX_CHAIN`, the rule that was edited last
+Each run carries the *chain* of its causing rules. If rule a switches a lamp on at "off", and rule b switches the lamp
+off at "on", the chain grows: a, b, a, b. Once the chain is longer than `MAX_CHAIN`, the rule that was edited last
 is suspended. A chain cannot be followed through another agent, so such runs are limited by their rate.
 """
 
@@ -32,7 +32,7 @@ class LoopGuard:
         self._steps: Final = steps
 
     def may_run(self, running: Running, now: datetime, *, is_counted: bool = False) -> bool:
-        """Count a run against the loop limits. If it exceeds one, suspend the rule and return False."""
+        """Count a run against the loop limits. Beyond a limit, suspend the rule and return False."""
         if running.rule.is_safety:
             begin_chain(running)
             return True
@@ -61,7 +61,7 @@ class LoopGuard:
         running.foreign_runs.clear()
 
     def _loops_with_newer_rule(self, running: Running) -> bool:
-        """Return True if a newer rule is in the loop that has come back to this one. That one will be suspended."""
+        """Return True if the loop has a newer rule, which will be suspended instead."""
         *earlier, name = running.chain
         written = running.rule.written
         if written is None or name not in earlier or len(earlier) >= 2 * MAX_CHAIN:

@@ -1,7 +1,7 @@
-"""Merges the state of a rule with the one that another host has stored while they were apart. Pure.
+"""Merges the state of a rule with the state that another host has stored during a partition. Pure.
 
-What the other host did as the only lead has happened, and so has a question that a person may have seen. Those are
-facts, which this host takes over. What it did beside this host's instance is a decision, which is made again here.
+The actions of the other host as the only lead are facts, and so is a question that a person may have seen. This host
+takes over the facts. The other host's actions beside this host's instance are decisions, which are made again here.
 
 For example, attic lowers a setpoint from 21 to 7 for an open window, and loses power. cellar starts on an older copy,
 runs the same rule, and notes 7 as the value to restore. When attic returns, cellar takes over its note of 21.
@@ -44,9 +44,9 @@ def _has_run_unseen(state: State, other: State) -> bool:
 
 
 def undelivered(running: Running, other: State) -> Iterator[tuple[Write, Want]]:
-    """Yield the fixed levels of a scene that only the other host has run, and that it could not deliver.
+    """Yield the fixed levels of a scene that only the other host has run, and could not deliver.
 
-    This host has not heard the trigger, so it cannot make that decision again.
+    This host has not heard the trigger, and so cannot make the decision again.
     """
     rule = running.rule
     if rule.is_state or rule.is_sequence or rule.is_on_trial:
@@ -92,7 +92,7 @@ def question_of(state: State) -> Path | None:
 
 
 def _answered_question(own: State, other: State) -> Path | None:
-    """Return the question of the other host's last run, if it was answered after this host had asked its own."""
+    """Return the question of the other host's last run, if the answer came after this host's own question."""
     if not own.runs or not other.runs:
         return None
     answer = other.runs[0].inputs.get(ANSWER)

@@ -42,7 +42,7 @@ def _beginning(running: Running, pending: PendingSteps) -> datetime:
 
 
 def _by_footprint(running: Running, steps: Sequence[Step]) -> Sequence[Step]:
-    """Return the steps from the first delay on before which the rule would have set what it has set."""
+    """Return the steps from the delay at which the text best fits the rule's footprint."""
     places = []
     for step in steps:
         if step.wait_s:

@@ -26,7 +26,7 @@ from kvnode.core.path import Path
 from kvnode.model.holds import SafetyHold
 
 DOOR_HOLD_OUTLASTS: Final = timedelta(seconds=10)
-"""The limit for a hold on a door. An agent that found it later would move the door for a danger that is over."""
+"""The limit for a hold on a door. An agent that found the hold later would move the door after the danger."""
 
 
 class SafetyEnds:

@@ -1,7 +1,7 @@
 """Activates and deactivates *state rules*, which have ``while`` or ``during``. Pure.
 
-A rule follows its condition after a delay: ``for`` before it begins, and ``linger`` before it ends. If an active rule
-loses its inputs, it *lapses*: it ends, but sends no event and moves no door. With ``while: motion, linger: 2 min``::
+A rule follows its condition after a delay: ``for`` at the beginning, and ``linger`` at the end. An active rule that
+loses its inputs *lapses*: the rule ends, but sends no event and moves no door. With ``while: motion, linger: 2 min``::
 
     time    motion      state               action
     10:00   true        active              do
@@ -80,7 +80,7 @@ class StateRules:
             self.set_active(running, wanted, why, now, late_by=late_by)
 
     def _end_of_delay(self, running: Running, wanted: bool, now: datetime) -> datetime:
-        """Return when ``for`` or ``linger`` is over, and start it if need be."""
+        """Return the end of ``for`` or ``linger``, and start the delay if need be."""
         rule = running.rule
         state = running.state
         steps = rule.do if wanted else rule.otherwise
@@ -215,7 +215,7 @@ class StateRules:
             self._steps.start(running, "else", running.status.reason, now, {}, only=steps, late_by=late_by)
 
     def _given_up(self, rule: Rule) -> set[Path]:
-        """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""
+        """Return the devices that a rule gives up in a lapse: the devices that its ``else`` or another rule sets."""
         devices = {act.device for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
         return devices | {device for device in rule.devices if len(self._outputs.writers(device)) > 1}
 

@@ -75,7 +75,7 @@ class Steps:
         late_by: timedelta = timedelta(),
         scheduled_at: datetime | None = None,
     ) -> None:
-        """Start ``do`` or ``else``, or `only` these steps, which are a part of them."""
+        """Start ``do`` or ``else``, or `only` some of the steps."""
         run = running.run
         rule = running.rule
         state = running.state
@@ -191,7 +191,7 @@ class Steps:
                 self._executor.undo_write(running, writes[command], value, now)
 
     def abandon(self, running: Running, now: datetime) -> None:
-        """Undo what a run has begun, because its rule or its agent stops. Doors stay as they are."""
+        """Undo a run so far, because the rule or the agent stops. Doors do not move."""
         values = running.state.undo_values
         doors = [
             write.command

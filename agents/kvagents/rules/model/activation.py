@@ -42,12 +42,12 @@ class Activation:
         self._state.delay_began_at = began_at
 
     def on_unknown(self, since: datetime) -> datetime:
-        """Note that the condition has no result. Return the time since which it has had none."""
+        """Note that the condition has no result. Return the time of the first missing result."""
         self._state.unknown_since = self._state.unknown_since or since
         return self._state.unknown_since
 
     def end_unknown(self) -> datetime | None:
-        """Stop counting the time without a result. Return the beginning of that time, if it was being counted."""
+        """Stop counting the time without a result. Return the beginning of the count, if any."""
         since = self._state.unknown_since
         self._state.unknown_since = None
         return since

@@ -6,7 +6,7 @@
     IDLE ---------------> IN PROGRESS -------------------------------------> IDLE
 
 Between two steps, :meth:`CurrentRun.save` copies the remaining steps into the stored state, with the *undo values*.
-Those set back what the run has begun, if the run is cancelled. ``engine.steps`` has an example.
+The undo values set back the outputs if the run is cancelled. ``engine.steps`` has an example.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ UNKNOWN_AGE: Final = timedelta(days=1)
 QUESTION: Final = "question"
 """The key of the open question among the variables of a run, and of the question's ID in a message."""
 TWIN: Final = "twin question"
-"""The key of the same question as another host has asked it. An answer to either counts."""
+"""The key of another host's copy of the question. An answer to either counts."""
 
 
 @dataclass(slots=True)
@@ -53,13 +53,13 @@ class CurrentRun:
     awaits_clock: bool = False
     """True if `step_at` is from before a boot, and may have passed long ago."""
     given: Mapping[str, Any] = field(default_factory=dict)
-    """The run's variables, such as ``value``. Invariant: they have a question only while steps remain."""
+    """The run's variables, such as ``value``. Invariant: a question is among the variables only while steps remain."""
     done_elsewhere: frozenset[Path] = frozenset()
     """The actions of this run that the other side of a split has carried out."""
     scheduled_at: datetime | None = None
     """The time of ``at``, or the start of the week's slot, that the run is for."""
     replaced_values: dict[Path, Any] = field(default_factory=dict)
-    """The values that the run has replaced; None where they were unknown."""
+    """The values that the run has replaced; None for an unknown value."""
     is_delayed: bool = False
     """True once the run has waited for a step."""
     clause: str | None = None
@@ -98,7 +98,7 @@ class CurrentRun:
             state.taken_steps = []
 
     def resume(self, progress: PendingSteps, now: datetime, *, awaits_time_server: bool) -> None:
-        """Continue a stored run. A run that has switched something on must not be late in switching it off."""
+        """Continue a stored run. A run with undo values does not wait for the clock, or a valve would stay open."""
         undo_values = self._state.undo_values
         self._begin(progress.remaining(self._rule), progress.given)
         self.clause = progress.did
@@ -122,7 +122,7 @@ class CurrentRun:
         self.late_by = timedelta()
 
     def take_undo_values(self) -> dict[Path, Any]:
-        """Return the values that undo the run so far, and forget them."""
+        """Remove and return the undo values."""
         values = self._state.undo_values
         self._state.undo_values = {}
         self.replaced_values = {}
@@ -219,7 +219,7 @@ class CurrentRun:
         )
 
     def on_first_start(self, *, may_be_outdated: bool) -> None:
-        """Note that the stored run is an earlier instance's. If another host may have gone on, it moves no door."""
+        """Note that the stored run is an earlier instance's. A run that may be outdated moves no door."""
         self.predates_start = True
         if may_be_outdated:
             self.late_by = UNKNOWN_AGE
@@ -235,7 +235,7 @@ class CurrentRun:
     def merge(self, other: State, question: Path | None) -> bool:
         """Also accept an answer to the `other` host's `question`. Return True if only that host has run.
 
-        The undo values are then those of the other host's run.
+        The other host's undo values then count.
         """
         if question is not None and self.given.get(QUESTION) not in (None, question):
             self.given = {**self.given, TWIN: question}
@@ -290,7 +290,7 @@ class CurrentRun:
             state.progress = state.progress if are_levels(state.progress.remaining(self._rule)) else None
 
     def derive_taken_steps(self, wrote: Mapping[Path, Any], rest: Sequence[Step]) -> None:
-        """Work out the branches that a state of release 0.7 has taken before its `rest`, from the values it `wrote`."""
+        """Work out the branches that a state of release 0.7 has taken before the `rest`, from the written values."""
         if self._rule.branches:
             passed = self._rule.do[: rest[0].number] if rest else self._rule.do
             self._state.taken_steps = [step.number for step in passed if _has_written(step, wrote)]

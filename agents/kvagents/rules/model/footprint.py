@@ -1,8 +1,8 @@
-"""The record of what a rule has set, and of what it has yet to do there. Pure.
+"""The record of the outputs that a rule has set, and of the values with which the rule would end. Pure.
 
-A rule's *footprint* has one :class:`Setting` for each output that it has set, for as long as the rule is active or in
-the middle of a run. It is stored with the rule's state, and can be read without the rule's text. So it still says what
-to do with an output after that text has been edited, broken or deleted. Every interruption goes by it; see
+A rule's *footprint* has one :class:`Setting` for each output set by the rule, for as long as the rule is active or in
+the middle of a run. The footprint is stored, and can be read without the rule's text. So the footprint still says what
+to do with an output after the text has been edited, broken or deleted. Every interruption goes by the footprint; see
 docs/internals/interruptions.md.
 """
 
@@ -22,7 +22,7 @@ _FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_override", "droppe
 
 
 class Undone(NamedTuple):
-    """A value that an interruption has taken back, and when it did."""
+    """A value that an interruption has taken back, and the time."""
 
     value: Any
     time: datetime
@@ -37,11 +37,11 @@ class Setting:
     value: Any
     time: datetime
     source: str
-    """The action as it was written; see :func:`source_of`."""
+    """The text of the action; see :func:`source_of`."""
     is_temporary: bool = False
     """True if a later step or ``else`` would set the output again."""
     end: Any = None
-    """The value that ends it now. None if that is unknown, or would move a door."""
+    """The value that would end the setting now. None for an unknown value, and for a value that would move a door."""
     is_override: bool = False
     """True if that value comes from ``restore``, and so may change until then."""
     undone: Undone | None = None
@@ -81,13 +81,13 @@ class Setting:
         )
 
     def corrected(self, correction: Correction) -> Self:
-        """Return it with its times corrected."""
+        """Return a copy with corrected times."""
         undone = self.undone and self.undone._replace(time=correction.past(self.undone.time))
         return replace(self, time=correction.past(self.time), undone=undone)
 
 
 def source_of(rule: Rule, write: Write) -> str:
-    """Return a text that changes if an edit gives an action another value, or turns it into a safety hold."""
+    """Return a text that changes if an edit gives an action another value, or turns the action into a safety hold."""
     text = value_text(rule, write)
     return f"hold {text}" if rule.as_written.is_safety else text
 

@@ -1,6 +1,6 @@
-"""Bounds the age of a change by the gap in which it could have happened. Pure.
+"""Bounds the age of a change by the gap in the readings before the change. Pure.
 
-A door opens only for a recent cause, and the time of a write does not show that. If the car's sensor is away from
+A door opens only for a recent cause, and the time of a write does not date the cause. If the car's sensor is away from
 10:00 to 10:30 and then reports the car, the write is new, but the car may have come half an hour ago. So a change
 counts from the last moment at which the old value was known to be true::
 
@@ -8,10 +8,10 @@ counts from the last moment at which the old value was known to be true::
     live                            its write
     lost, stale or unknown          the beginning of that
     remembered                      the beginning of the outage, until that is ten minutes past
-    not seen by this instance       when the instance before it last watched
+    not seen by this instance       when the previous instance last watched
 
-A condition's result is as old as the newest change without which it would be another. The clock is such a change
-too. If no single change explains the result, it counts from the last time at which the rule knew the old one.
+A condition's result is as old as the newest change that the result depends on. The clock is such a change
+too. If no single change explains the result, the age counts from the rule's last evaluation with the old result.
 
 A value or an event that a rule produces late passes that age on, through ``own_writes``. A report that was held up
 names its delay in its author.
@@ -36,7 +36,7 @@ from kvnode.data.lateness import delay_of
 from kvnode.model.sources import Quality
 
 OLD_NEWS_FOR: Final = timedelta(minutes=10)
-"""For this long after an outage, the first report of a device may be about something that happened during it."""
+"""For this long after an outage, the first report of a device may be about a change during the outage."""
 CATCH_UP: Final = timedelta(seconds=15)
 """After the rules or their node have stood still, agents get this long to report what has changed meanwhile."""
 PROMPT: Final = timedelta(seconds=1)
@@ -55,12 +55,12 @@ class Gaps:
         self._changes: Final[dict[Path, SeenChange]] = {}
         """The last change of each value."""
         self._unseen_since: dict[Path, datetime] = {}
-        """For each value that is not live, when it last was."""
+        """For each value that is not live, the last time of being live."""
         self._live_since: dict[Path, datetime] = {}
         self._lost_at: dict[Path, datetime] = {}
-        """For each value that has not always been live, when this instance last began to lack it."""
+        """For each value that has not always been live, the beginning of the last gap in this instance."""
         self.downtime = timedelta()
-        """The time between the instance before this one and this one, as far as the clock shows it."""
+        """The time between the previous instance and this instance, by the clock."""
         self._watched_until: datetime | None = None
         self._old_news_until: datetime | None = None
         self._standstill: tuple[datetime, datetime] | None = None
@@ -103,14 +103,14 @@ class Gaps:
         return path in self._live_since and self._live_since[path] <= since and not is_interrupted
 
     def absence(self, path: Path, *, since: datetime, now: datetime) -> timedelta:
-        """Return the length of the last gap that this instance has seen in a value, if that has ended `since`."""
+        """Return the length of the last gap that this instance has seen in a value, counted from `since` at most."""
         end = self._live_since.get(path, now)
         return max(end - max(self._lost_at.get(path, end), since), timedelta())
 
     # -- values --------------------------------------------------------------------------------------------------
 
     def on_change(self, path: Path, before: Fact | None, fact: Fact, now: datetime) -> None:
-        """Follow whether a value is live. `before` is None at the first sight of it."""
+        """Follow whether a value is live. `before` is None at the first sight of the value."""
         if fact.is_live:
             self._unseen_since.pop(path, None)
             self._live_since.setdefault(path, now)
@@ -121,7 +121,7 @@ class Gaps:
             self._unseen_since[path] = _last_known_at(fact, self.watched_until(now) if before is None else now)
 
     def note_change(self, path: Path, before: Fact, fact: Fact, old: Any, now: datetime) -> SeenChange:
-        """Record that a value is no longer `old`, or that an event has occurred. Call it before :meth:`on_change`."""
+        """Record an event, or a change from the value `old`. Call this before :meth:`on_change`."""
         written_at = min(fact.time or now, now)
         reported_at = written_at - self._facts.own_writes.late_by(path, fact.value, written_at)
         reported_at -= timedelta(seconds=delay_of(fact.author))
@@ -240,7 +240,7 @@ def _last_known_at(fact: Fact, noticed_at: datetime) -> datetime:
 
 
 def _follows_clock(rule: Rule, conditions: Sequence[Expression]) -> bool:
-    """Return True if time alone changes the results, and they can be worked out for an earlier time."""
+    """Return True if time alone changes the results, and earlier results can be worked out."""
     reads_time = any(condition.used & TIME_NAMES for condition in conditions)
     return bool(reads_time or rule.during or rule.weeks) and not rule.recent
 

@@ -1,7 +1,7 @@
 """The state of one running rule. Pure.
 
-Only :class:`State` survives a restart. Each field, stored or not, has one module that changes it. The four parts of
-:class:`Running` own most fields: they take events, and decide what the events mean. ``engine.invariants`` checks the
+Only :class:`State` survives a restart. Each field, stored or not, is changed by one module only. The four parts of
+:class:`Running` own most fields: a part takes events, and decides what each means. ``engine.invariants`` checks the
 invariants that stand beside the fields.
 """
 
@@ -33,7 +33,7 @@ UNSURE_FOR: Final = timedelta(minutes=1)
 
 
 class SeenChange(NamedTuple):
-    """A change from the value `old`. The change may have happened before it was reported, as early as `earliest`."""
+    """A change from the value `old`, which may have happened before the report: as early as `earliest`."""
 
     revision: int
     old: Any
@@ -106,13 +106,13 @@ class Running:
         self._wake_at: datetime | None = None
         """The time of the next evaluation, if no input changes and no step is due before."""
         self.unsure_until: datetime | None = former.unsure_until if former else None
-        """Until then, a change may be one that a host which is still off has handled long ago."""
+        """Until then, a host that is still off may have handled a change long ago."""
         self.unsure_values: dict[Path, Any] = former.unsure_values if former else {}
         """The stored values for ``restore``, which that host may have changed."""
 
         # Changed by the module that each docstring names.
         self.saved: dict[str, Any] | None = None
-        """``engine``: the state, as it was last written."""
+        """``engine``: the last saved form of the state."""
         self.triggers: list[Trigger] = []
         """``engine``: the triggers for the next evaluation."""
         self.computed: dict[Path, Any] = {}
@@ -195,7 +195,7 @@ class Running:
 
     @property
     def is_in_force(self) -> bool:
-        """True if the rule answers for its outputs: it is active, in the middle of a run, or follows a week."""
+        """True if the rule answers for its outputs: while active, in the middle of a run, or following a week."""
         state = self.state
         return bool(state.active or state.lapsed or self.run.steps or self.slot_values())
 
@@ -230,7 +230,7 @@ class Running:
         return path in restored_by((*self.run.steps, *(self.rule.otherwise if self.state.active else ())))
 
     def knows_base_value(self, path: Path) -> bool:
-        """Return True if the rule knows the value below its own, because it overrides or holds the output."""
+        """Return True if the rule knows the base value of an output, because the rule overrides or holds the output."""
         if self.rule.is_safety and self.state.active:
             return path in self.state.restore_values
         return self.overrides(path)
@@ -292,7 +292,7 @@ class Running:
         return self.phase is not Phase.STEADY
 
     def unknown_age(self, time: datetime) -> timedelta:
-        """Return the time by which a change may be older than it seems."""
+        """Return the time by which a change may be older than its report."""
         return UNKNOWN_AGE if self.unsure_until is not None and time < self.unsure_until else timedelta()
 
     def names(self) -> Sequence[str]:

@@ -1,7 +1,7 @@
 """The persistent state of a rule: its entry ``@.rules.NAME.RULE``. Pure.
 
 The entry has everything that the rule needs to continue after a restart, including timers, and a trace of the last
-runs. Each field of :class:`State` says how it is stored, which deadlines it has, and which module changes it.
+runs. Each field of :class:`State` declares its stored form and its deadlines, and has one owning module.
 """
 
 from __future__ import annotations
@@ -185,7 +185,7 @@ class PendingSteps:
     due: datetime
     given: Mapping[str, Any] = field(default_factory=dict)
     numbers: tuple[int, ...] = ()
-    """The positions of the steps, if the rule has branches. Otherwise they are its last ones."""
+    """The positions of the steps, if the rule has branches. Otherwise the steps are the last of the clause."""
 
     def entry(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
@@ -398,7 +398,7 @@ class State:
     """``evaluation``: the stored records of the values whose recent past the rule reads."""
 
     def has_withheld(self, output: Path) -> bool:
-        """Return True if the rule's last value for a door has never reached it."""
+        """Return True if the rule's last value for a door has never reached the door."""
         want = self.wants.get(output)
         return want is not None and want.is_withheld and not want.is_done
 

@@ -17,7 +17,7 @@ from kvnode.data.clock import CLOCK
 MISSED: Final = "missed"
 """The code of the error for an action that was due, and has not been carried out."""
 NOT_MOVED: Final = "not_moved"
-"""The code of the error for a door that is not where an active rule wants it."""
+"""The code of the error for a door that is not where an active rule wants."""
 
 
 class RuleError(NamedTuple):
@@ -97,6 +97,6 @@ class Status:
         self.error = RuleError(code, message)
 
     def resolve(self, *codes: str) -> None:
-        """End the error if it has one of these codes. Without codes, end any error."""
+        """End an error with one of these codes. Without codes, end any error."""
         if self.error is not None and (not codes or self.error.code in codes):
             self.error = None

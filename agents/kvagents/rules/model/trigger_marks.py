@@ -27,16 +27,16 @@ class TriggerMarks:
     _state: State
     _status: Status
     _times: list[tuple[str, Moment | Every | Once]] = field(default_factory=list)
-    """The times of ``at``, with the present ones of those that come from values."""
+    """The times of ``at``. A time that comes from a value is the present one."""
     _handled_ahead: datetime | None = None
-    """The mark from before the clock went back. The mark counts again if the clock is stepped past it."""
+    """The mark from before the clock went back, which counts again if the clock is stepped forward."""
 
     def next_time(self, now: datetime) -> datetime | None:
         """Return the next time of ``at``."""
         return min(filter(None, (moment.next(now, self._rule.place) for _, moment in self._times)), default=None)
 
     def due_times(self, now: datetime) -> list[tuple[datetime, str]]:
-        """Return the latest time of ``at`` if it has not been handled, once for each clause that names the time."""
+        """Return the latest time of ``at`` unless handled, once for each clause that names the time."""
         times = [(time, text) for text, moment in self._times if (time := moment.last(now, self._rule.place))]
         latest = max((time for time, _ in times), default=None)
         if latest is None or self._state.handled_until is None or latest <= self._state.handled_until:

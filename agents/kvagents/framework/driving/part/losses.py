@@ -1,4 +1,4 @@
-"""The values that a device has lost: one that the agent gives back, and one that only its writer can. Pure."""
+"""The values that a device has lost. The agent restores a desired value; only the writer can repeat a command. Pure."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from enum import Enum, auto
 
 
 class Loss(Enum):
-    """The reason why a device no longer has the value that it should have."""
+    """The reason why a device no longer has its desired value."""
 
     SAFETY_HOLD = auto()
     FAIL_SAFE = auto()
@@ -26,7 +26,7 @@ class Losses:
     reason: Loss | None = None
     """The reason why the device has lost its value, until the value is sent again."""
     command: str | None = None
-    """The ID of a command or a step whose value the device has lost. Only its writer knows if it is still wanted."""
+    """The ID of a command or a step whose value the device has lost. Only the writer knows if the value is wanted."""
     is_unexplained: bool = False
     """True if that loss may be a person's doing as well as a loss of power."""
 

@@ -19,7 +19,7 @@ class Outages:
     """The number of outages that have ended under the newest wish."""
 
     def on_start(self, now: float, *, was_down: bool) -> None:
-        """Count the start of a binding as a return. The house `was_down` if it may have lost its power."""
+        """Count the start of a binding as a return. `was_down` is true after a possible power cut."""
         self.was_down |= was_down
         self.note_return(now)
 
@@ -35,7 +35,7 @@ class Outages:
         self.returns += 1
 
     def await_hosts(self, awaits: bool, now: float) -> None:
-        """Note that another host has yet to return from the power cut, or that it has."""
+        """Note whether another host has yet to return from the power cut."""
         if self.awaits_hosts and not awaits:
             self.note_return(now)
         self.awaits_hosts = awaits

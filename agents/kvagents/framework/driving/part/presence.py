@@ -1,4 +1,4 @@
-"""Tracks whether a device is within reach, and whether it has reported since. Pure.
+"""Tracks whether a device is within reach, and whether a first reading has come. Pure.
 
 ::
 
@@ -32,7 +32,7 @@ class Reach(Enum):
     PRESENT = auto()
     AWAY = auto()
     RETURNING = auto()
-    """The device has just come back, so a difference means that it has lost its value."""
+    """The device has just come back, so a difference means a lost value."""
 
 
 class FirstReading(Enum):
@@ -63,7 +63,7 @@ class Presence:
     may_be_outdated: bool = False
     """True if another host may have driven the device since the record, and then lost its store."""
     elsewhere: Decision | None = None
-    """Another instance's record, if that may explain the next reading."""
+    """Another instance's record, which may explain the next reading."""
 
     @property
     def is_unread(self) -> bool:
@@ -71,7 +71,7 @@ class Presence:
         return self.reading in (FirstReading.AWAITED, FirstReading.MISSING)
 
     def on_start(self, now: float, *, must_read: bool, may_be_outdated: bool) -> None:
-        """Treat the next reading as a first one, and wait for it if the part `must_read` before it writes."""
+        """Treat the next reading as a first reading, which is awaited if the part `must_read` before writing."""
         self.reading = FirstReading.AWAITED if must_read else FirstReading.MISSING
         self.reads_until = now + SETTLE_S if must_read else math.inf
         self.may_be_outdated = may_be_outdated
@@ -84,7 +84,7 @@ class Presence:
             self.blackout_until = now + BOOT_S
 
     def on_report(self) -> bool:
-        """Take a reading, and return True if it is a first one."""
+        """Take a reading, and return True for a first reading."""
         is_first = self.is_unread
         self.reading = FirstReading.ARRIVING if self.reads_until < math.inf else FirstReading.DONE
         return is_first

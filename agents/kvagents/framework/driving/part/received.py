@@ -23,18 +23,18 @@ class Received:
 
     @property
     def valid_wish(self) -> Command | None:
-        """The wish, unless a newer write has replaced it or it is outdated."""
+        """The wish, unless the wish is outdated or has been replaced by a newer write."""
         wish = self.wish
         return wish if wish is not None and wish is self.newest and wish.dot != self.outdated else None
 
     def on_write(self, command: Command) -> None:
-        """Take a write, before it is judged. A rule's notice that its wish has ended removes the wish."""
+        """Take a write, before any judgement. A rule's notice of the end of its wish removes the wish."""
         self.newest = command
         if ENDED in command.mark.after:
             self.wish = None
 
     def on_wish(self, wish: Command) -> bool:
-        """Replace the wish, and return True if this one is new. An outdated wish stays outdated if it comes again."""
+        """Replace the wish, and return True for a new wish. An outdated wish stays outdated when sent again."""
         is_new = self.wish is None or self.wish.dot != wish.dot
         self.wish = wish
         if self.outdated != wish.dot:
@@ -46,7 +46,7 @@ class Received:
         self.outdated = wish.dot
 
     def take_hold(self, hold: SafetyHold | None) -> bool:
-        """Note the safety hold, or that there is none. Return True if that is a change."""
+        """Take the safety hold, or None. Return True for a change."""
         self.knows_holds = True
         if hold == self.hold and (hold and hold.then) == (self.hold and self.hold.then):
             return False

@@ -25,7 +25,7 @@ class RepeatTimer:
         self.due = math.inf
 
     def pause(self) -> None:
-        """Leave the device as it was changed. The timer keeps running."""
+        """Stop repeating after a change at the device. The timer keeps running."""
         self.is_paused = True
 
     def reset(self) -> None:

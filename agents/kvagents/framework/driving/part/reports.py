@@ -1,4 +1,4 @@
-"""The values that a device has reported, and the expected ones. ``classification`` compares them. Pure."""
+"""The reported and the expected values of a device, which ``classification`` compares. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from kvnode.model.causes import Attribution
 
 
 class ExpectedChange(NamedTuple):
-    """A write elsewhere is expected to change a part until a certain time: to `value`, if that is known."""
+    """A write elsewhere is expected to change a part until a certain time. `value` is None if unknown."""
 
     until: float = -math.inf
     value: Any = None
@@ -88,7 +88,7 @@ class Reports:
     # -- readings --------------------------------------------------------------------------------------------------
 
     def on_reading(self, value: Any, delta: float, *, is_expected: bool) -> bool:
-        """Return True for a change of more than `delta`. Noise leaves the value as it is, so a slow drift adds up."""
+        """Return True for a change of more than `delta`. Noise is not stored, so a slow drift adds up."""
         has_changed = bool(value != self.value)
         if has_changed and is_number(value) and is_number(self.value):
             has_changed = not abs(value - self.value) <= delta

@@ -29,7 +29,7 @@ class Watchdog:
         return self.command is not None and self.command.lease_s is not None and not self.command.is_over
 
     def on_command(self, command: Command, due: float) -> None:
-        """Keep the deadline that is `due`, since the command may be refused or fail. A lease before it is over."""
+        """End any lease, and keep the deadline that is `due`, since the new command may be refused or fail."""
         if self.is_leased and command.lease_s is None:
             self.is_abandoned = True
         self.command = command
@@ -43,7 +43,7 @@ class Watchdog:
         self.renew_by = deadline if is_admitted else min(self.renew_by, deadline)
 
     def on_lease_end(self, notice: Command, *, was_executed: bool, has_fail_safe: bool) -> None:
-        """Ask for the fail-safe value if the device may have the lease's value, unless it `has_fail_safe` already."""
+        """Ask for the fail-safe value if the device may still have the lease's value."""
         self.command = notice
         self.renew_by = math.inf
         if not has_fail_safe and (self.may_hold_lease or was_executed):
