@@ -79,6 +79,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - A large building: reference/large-building.md
       - Internals:
           - Architecture: internals/architecture.md
+          - State and invariants: internals/state.md
           - Replication rules: internals/rules.md
           - Trust: internals/trust.md
           - Testing: internals/testing.md
