@@ -286,3 +286,15 @@ def test_the_trace_names_the_lost_sensor_that_has_ended_a_rule():
 def test_what_a_safety_rule_cannot_be(more, said):
     (problem,) = problems({"storm": {"in": "home", "level": "safety", "do": {"blind": 0}, **more}})
     assert said in problem
+
+
+@pytest.mark.parametrize(("back", "log"), [("00:05", ["00:05:00 True", "00:10:00 False"]), ("00:15", ["00:15:00 False"])])
+def test_a_valve_reopens_for_the_rest_of_its_time(back, log):
+    rule = {"in": "home", "while": "dry", "do": [{"valve": True}, "10 min", {"valve": False}], "else": {"valve": False}}
+    home = House({"water": rule}, dry=True)
+    home.set("00:01", "home.dry", True, problem="lost")
+    home.until("00:04")
+    home.log()
+    home.set(back, "home.dry", True)
+    home.until("00:30")
+    assert [line.replace("home.valve = ", "") for line in home.log()] == log

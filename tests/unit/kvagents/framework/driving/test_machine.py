@@ -713,3 +713,14 @@ def test_a_lapse_waits_after_a_return_but_reaches_a_device_that_keeps_dropping_o
         siren.power(True)
         siren.run(5)
     assert siren.state["on"] is True
+
+
+@pytest.mark.parametrize(("after_s", "is_on"), [(1, True), (6, False)])
+def test_a_change_just_after_a_return_is_undone(after_s, is_on):
+    heater = relay()
+    heater.wish(on=True)
+    heater.power(False)
+    heater.power(True)
+    heater.run(after_s)
+    heater.at_the_wall(on=False)
+    assert heater.state["on"] is is_on
