@@ -17,6 +17,7 @@ from kvagents.energy.ems.tables import TABLES
 from kvagents.energy.heat.agent import Heat
 from kvagents.energy.simulated.scenario import home_site
 from kvagents.framework import Failed, Machine
+from kvagents.framework.claims.claim import Claim, FolderId, LockId
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.running.survey import survey
@@ -533,3 +534,10 @@ def test_the_logins_of_a_broker() -> None:
     policy = LoginPolicy.from_value(value)
     assert [policy.is_under_acl(user) for user in ("lamp", "", "owner")] == [True, True, False]
     assert policy.value() == value
+
+
+def test_a_claim_with_its_lock() -> None:
+    (value,) = values_in("claim-lock.jsonl").values()
+    claim = Claim.from_value(value)
+    assert claim.lock == LockId("b007", 90210, (FolderId(45826, 1311), FolderId(58, 2)))
+    assert claim.value() == value

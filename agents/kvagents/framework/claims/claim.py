@@ -32,9 +32,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, Final, Literal, Self
+from typing import Annotated, Any, Final, Literal, NamedTuple, Self
+
+import msgspec
 
 from kvnode.model.hosts import CLAIMS as CLAIMS
 
@@ -66,6 +69,25 @@ class Terms:
         return self.renew_s + WRITE_TIMEOUT_S
 
 
+class FolderId(NamedTuple):
+    """Identifies a folder within one boot, whatever its path in a container."""
+
+    device: int
+    inode: int
+
+
+class LockId(msgspec.Struct, frozen=True):
+    """Names the lock of a holder's process: see ``life_lock``. The first of the `folders` is its data folder."""
+
+    boot: str
+    byte: Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
+    folders: tuple[FolderId, ...]
+
+    def value(self) -> dict[str, Any]:
+        """The lock as a part of a claim's value."""
+        return {"boot": self.boot, "byte": self.byte, "folders": [list(folder) for folder in self.folders]}
+
+
 @dataclass(frozen=True, slots=True)
 class Claim:
     """A stored claim. `session` identifies one run of an agent, `beat` counts renewals, `renewed` is informational."""
@@ -83,6 +105,8 @@ class Claim:
     """The node at which it was written. This is not part of the value."""
     on_request_s: float | None = None
     """For a claim that is renewed on request, the time within which its holder does so."""
+    lock: LockId | None = None
+    """None in the claims of earlier releases."""
 
     def value(self) -> dict[str, Any]:
         """The claim as the value of an entry."""
@@ -97,6 +121,7 @@ class Claim:
             "pid": self.pid,
             "released": self.released,
             **({} if self.on_request_s is None else {"on_request": self.on_request_s}),
+            **({} if self.lock is None else {"lock": self.lock.value()}),
         }
 
     @classmethod
@@ -109,6 +134,9 @@ class Claim:
         fields = {key: value[key] for key in _FIELDS}
         if isinstance(value.get("on_request"), (int, float)):
             fields["on_request_s"] = float(value["on_request"])
+        if "lock" in value:
+            with suppress(msgspec.ValidationError):  # the lease alone decides then
+                fields["lock"] = msgspec.convert(value["lock"], LockId)
         return cls(**fields, lease_s=float(value["lease"]), released=bool(value.get("released")), node=node)
 
     @property

@@ -32,7 +32,7 @@ log = logging.getLogger(__name__)
 RETRY_S: Final = 1.0
 """The retry interval while the node is unreachable."""
 NEIGHBOUR_S: Final = 0.2
-"""The polling interval for a claim held by another session of this process."""
+"""The polling interval for a holder whose end this process can see. Neither the tree nor a lock announces that."""
 
 
 class Keeper:
@@ -67,7 +67,7 @@ class Keeper:
         self._terms = terms
         self._process = process or Process.own()
         self.session: Final = session or self._process.new_session()
-        mine = Claim(holder, self.session, 0, wall(), terms.lease_s, host=self._process.host, pid=self._process.pid)
+        mine = self._process.signed(Claim(holder, self.session, 0, wall(), terms.lease_s))
         self._before_boot: list[Claim] | None = None
         """The claims that this host left before it booted, as found by the first read."""
         self._claimant = Claimant(mine, terms, self._is_dead)
@@ -145,7 +145,29 @@ class Keeper:
                 if self._claimant.is_metered and not takes_requests:
                     takes_requests = True
                     tasks.start_soon(self._take_requests)
-                await self._changed.wait(await self._bounded_step())
+                await self._wait(await self._bounded_step())
+
+    async def _wait(self, wait_s: float) -> None:
+        """Wait for a change, for the end of a holder on this machine, or for `wait_s`."""
+        holder = self._claimant.holder
+        if holder is None or not self._is_neighbour(holder):
+            await self._changed.wait(wait_s)
+            return
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._wake_at_end_of, holder)
+            await self._changed.wait(wait_s)
+            tasks.cancel_scope.cancel()
+
+    def _is_neighbour(self, holder: Claim) -> bool:
+        """Return True for another session whose end this one would see, and would then replace."""
+        return holder.session != self.session and self._is_elected() and self._process.is_alive(holder) is not None
+
+    async def _wake_at_end_of(self, holder: Claim) -> None:
+        while True:
+            await anyio.sleep(NEIGHBOUR_S)
+            if self._process.knows_dead(holder):
+                self._changed.set()
+                return
 
     def _on_membership_change(self) -> None:
         if not self._is_elected():
@@ -220,13 +242,7 @@ class Keeper:
         except KvError as error:
             log.debug("cannot keep the claim: %s", error)
             return RETRY_S
-        wait_s = max(self._claimant.next_look(SYSTEM.steady()) - SYSTEM.steady(), CONTENDED_S)
-        return min(wait_s, NEIGHBOUR_S) if self._holder_is_in_process() else wait_s
-
-    def _holder_is_in_process(self) -> bool:
-        """Return whether the holder is another session of this process, whose end the tree does not show."""
-        holder = self._claimant.holder
-        return holder is not None and holder.session != self.session and self._process.runs_here(holder)
+        return max(self._claimant.next_look(SYSTEM.steady()) - SYSTEM.steady(), CONTENDED_S)
 
     async def _read(self) -> None:
         try:

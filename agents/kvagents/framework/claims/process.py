@@ -7,52 +7,62 @@ import platform
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path as FilePath
 from typing import Final
 
 from kvagents.framework.claims.claim import Claim
+from kvagents.framework.claims.life_lock import LifeLock, boot_id
 from kvnode.service.compose import PROGRAM_VARIABLE
-
-_BOOT_ID: Final = FilePath("/proc/sys/kernel/random/boot_id")
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """The process of a session. Other sessions on the same machine use it to detect a dead holder."""
+    """The process of a session. A stand-in for a process, as in a simulation, has no `lock`."""
 
     host: str
     pid: int
     new_session: Callable[[], str] = field(default=lambda: secrets.token_hex(8), compare=False, repr=False)
+    lock: LifeLock | None = field(default=None, compare=False, repr=False)
 
     @classmethod
-    def own(cls) -> Process:
-        """Identify this process. The host name includes the boot, because process IDs restart with each one."""
-        boot = _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else ""
+    def own(cls, data: FilePath = FilePath("/")) -> Process:
+        """Identify this process, and take its lock on the agent's `data` folder."""
         name = platform.node()
-        if container := os.environ.get(PROGRAM_VARIABLE):  # containers share that name, but not their process IDs
+        if container := os.environ.get(PROGRAM_VARIABLE):  # earlier releases compare process IDs within one name
             name += f" ({container})"
-        return cls(f"{name}/{boot}", os.getpid())
+        return cls(f"{name}/{boot_id()}", os.getpid(), lock=LifeLock(data))
 
-    def runs_here(self, claim: Claim) -> bool:
-        """Return True if the claim was made by this process."""
-        return (claim.host, claim.pid) == (self.host, self.pid)
+    def signed(self, claim: Claim) -> Claim:
+        """Return a claim that names this process."""
+        return replace(claim, host=self.host, pid=self.pid, lock=None if self.lock is None else self.lock.id)
 
-    def ran_before_boot(self, claim: Claim) -> bool:
-        """Return whether a claim names this machine's host name, with another boot."""
-        (name, _, boot) = self.host.partition("/")
-        (its_name, _, its_boot) = claim.host.partition("/")
-        if not boot or not its_boot:
-            return False
-        return name == its_name and boot != its_boot
+    def is_alive(self, claim: Claim) -> bool | None:
+        """Return whether a claim's session still runs, or None if this process cannot tell."""
+        if self._has_made(claim):
+            return claim.session in _RUNNING
+        if self.lock is None or claim.lock is None:
+            return None
+        return self.lock.is_held(claim.lock)
 
     def knows_dead(self, claim: Claim) -> bool:
-        """Return whether a claim's process is certainly dead: a local one that has exited, or had our PID."""
-        if claim.host != self.host or not claim.pid:
+        """Return True if a claim's session has certainly ended."""
+        return self.is_alive(claim) is False
+
+    def _has_made(self, claim: Claim) -> bool:
+        if (claim.host, claim.pid) != (self.host, self.pid):
             return False
-        if claim.pid == self.pid:
-            return claim.session not in _RUNNING
-        return not _pid_exists(claim.pid)
+        if self.lock is None:
+            return True
+        return claim.lock is not None and claim.lock.byte == self.lock.id.byte
+
+    def ran_before_boot(self, claim: Claim) -> bool:
+        """Return True if a claim names this machine's host name and this data folder, with another boot."""
+        (name, _, boot) = self.host.partition("/")
+        (its_name, _, its_boot) = claim.host.partition("/")
+        if not boot or not its_boot or boot == its_boot or name != its_name:
+            return False
+        return self.lock is None or claim.lock is None or self.lock.has_folder_of(claim.lock)
 
 
 _RUNNING: Final[set[str]] = set()
@@ -67,13 +77,3 @@ def running(session: str) -> Iterator[None]:
         yield
     finally:
         _RUNNING.discard(session)
-
-
-def _pid_exists(pid: int) -> bool:
-    try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
-        return False
-    except PermissionError:
-        return True
-    return True

@@ -13,7 +13,7 @@ import anyio
 from kvagents.framework.claims.buses import BUSES, RELEASE_S
 from kvagents.framework.claims.claim import Terms
 from kvagents.framework.claims.keeper import Keeper
-from kvagents.framework.claims.process import running
+from kvagents.framework.claims.process import Process, running
 from kvagents.framework.link import Link
 from kvnode.client import KvError
 
@@ -22,7 +22,9 @@ from kvnode.client import KvError
 async def binding_claim(link: Link, terms: Terms) -> AsyncGenerator[Keeper]:
     """Compete for the binding's claim while the block runs, and release it afterwards."""
     path = BUSES / link.path[1:]
-    keeper = Keeper(link.kv, path, f"{link.path[1]}/{link.path[2]}", terms, wall=link.wall, metering=link.metering)
+    holder = f"{link.path[1]}/{link.path[2]}"
+    process = Process.own(link.machine.data)
+    keeper = Keeper(link.kv, path, holder, terms, wall=link.wall, process=process, metering=link.metering)
     with running(keeper.session):
         try:
             async with anyio.create_task_group() as tasks:

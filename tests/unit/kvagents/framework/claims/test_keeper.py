@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -18,7 +15,7 @@ from kvagents.framework.claims.process import Process
 from kvnode.client import ABSENT
 from kvnode.client.metering import Metering
 from kvnode.client.session import Session
-from tests.support.virtual_node import T0, RunningAgent, VirtualNode, on_trio
+from tests.support.virtual_node import RunningAgent, VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
 
 __all__ = ["on_trio"]
@@ -221,19 +218,3 @@ async def test_nonsense_in_the_place_of_the_claim_is_replaced():
         await anyio.sleep(1)
         assert one.drives
         tasks.cancel_scope.cancel()
-
-
-def test_what_is_known_of_processes():
-    own = Process.own()
-    assert own.pid == os.getpid()
-    ended = subprocess.Popen([sys.executable, "-c", ""])
-    ended.wait()
-
-    def claim(host: str, pid: int) -> Claim:
-        return Claim("toy/t", "s", 1, T0, 30, host=host, pid=pid)
-
-    assert own.knows_dead(claim(own.host, ended.pid))
-    assert own.knows_dead(claim(own.host, own.pid)), "an earlier process that had our number"
-    assert not own.knows_dead(claim(own.host, os.getppid()))
-    assert not own.knows_dead(claim("elsewhere", ended.pid))
-    assert not own.knows_dead(claim(own.host, 0))
