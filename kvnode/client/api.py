@@ -556,10 +556,13 @@ class Client:
 
         from .entries import ONLY_STORED, may_lack_devices
         from .points import command_group, command_path, fitted, group_writes, load_commanded, outcomes
+        from .undeclared import await_declaration
 
         with time_limit(timeout):
             is_catching_up = await may_lack_devices(self)
             points, where = await load_commanded(self, path_of(path), value)
+            if where not in points.sources and await await_declaration(self, where, timeout):
+                points, where = await load_commanded(self, path_of(path), value)
             if (writes := group_writes(points, where, value, ttl)) is not None:
                 return await command_group(self, points, writes, timeout, author)
             value = fitted(points, where, value)

@@ -105,7 +105,7 @@ class FakeClient:
         return self.entries[path]
 
     async def children(self, path: Path, *, limit: int = 1_000) -> list[Child]:
-        if path[:2] not in (SOURCES, ABOUT):  # many commands look for descriptions first
+        if path[:2] not in (SOURCES, ABOUT) and (path, limit) != (("agent",), 1):  # commands look for devices first
             self._called("children", path, limit)
         below = sorted({p[: len(path) + 1] for p in self.entries if p.is_below(path) and p != path}, key=path_key)
         more = {c for c in below for p in self.entries if p != c and p.is_below(c)}

@@ -14,6 +14,7 @@ from kvnode.client import KvError
 from kvnode.client.points import visible
 from kvnode.data.system.entry_points import COMMANDS, installed
 from kvnode.model.applied import RECORD
+from kvnode.model.sources import STATUS
 from kvnode.service.installation import Installation
 
 
@@ -25,8 +26,8 @@ async def follow_up(console: Console, *, may_admit: bool) -> None:
                 if await visible(link.client, RECORD) is not None:
                     return  # a house starts and admits its agents itself
                 trust = await link.client.trust.get()
-            if trust is None and not Installation.of_this_host().nodes:
-                return  # no rights can be missing, and agents are started by hand
+                if trust is None and not Installation.of_this_host().nodes and not await link.client.children(STATUS):
+                    return  # no rights can be missing, and no agent has been started by hand
             for entry in installed(COMMANDS):
                 if entry.name == "agent":
                     see_to_agents = import_module("..missing_step", entry.module).see_to_agents

@@ -89,10 +89,15 @@ async def _admit(console: Console, kind: str, name: str | None) -> None:
     Without NAME, the kinds mqtt and web admit the brokers or web servers that wait. A broker gets all rights.
     """
     from kvagents.framework.cli.admitting import Candidate, admit_everywhere, admit_servers
+    from kvagents.framework.cli.declared_outputs import is_running, wait_for_outputs
     from kvagents.framework.cli.host_needs import SERVERS
 
     if name:
-        admission = await admit_everywhere(console, Candidate(load_kind(kind), name))
+        candidate = Candidate(load_kind(kind), name)
+        admission = await admit_everywhere(console, candidate)
+        async with console.session() as link:
+            if await is_running(link, candidate):
+                await wait_for_outputs(link, candidate)
     elif kind in SERVERS:
         admission = await admit_servers(console, kind)
     else:

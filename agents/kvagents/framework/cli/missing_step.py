@@ -5,30 +5,31 @@ from __future__ import annotations
 import shlex
 from collections import defaultdict
 from collections.abc import Collection
-from datetime import UTC, datetime
 
 from kvagents.framework.cli.admitting import ASK, Candidate, held_rules, is_managed, renew_rights, users_of
 from kvagents.framework.cli.configured_rights import configured_rights
+from kvagents.framework.cli.declared_outputs import is_running, wait_for_outputs
 from kvagents.framework.planning.use import Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.rights import mode_of, origin_among, rights_from, sample_of
 from kvagents.framework.tree.grants import shortened
-from kvagents.framework.tree.reads import values_below
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import complain
 from kvnode.cli.trust.admin import Admin, can_sign_unattended, is_admin_of, load_admin
 from kvnode.core.path import Path, Pattern
-from kvnode.model.sources import STATUS, is_device_status, state_of
 from kvnode.security.rights import Rights, rights_of
 from kvnode.security.statements import USER
 from kvnode.security.trustset import TrustSet
-from kvnode.service.installation import how_to_run
+from kvnode.service.installation import Installation, how_to_run
 
 
 async def see_to_agents(
     link: CommandSession, trust: TrustSet | None, written: Collection[Path], *, may_admit: bool
 ) -> None:
-    """Check that the agents of the `written` entries run, and have the rights. With `may_admit`, sign those."""
+    """Check that the agents of the `written` entries run, have the rights, and take commands.
+
+    With `may_admit`, sign missing rights.
+    """
     user = link.client.user
     if trust is not None and user is not None and not rights_of(trust, user).operator:
         return  # it sees too little to tell
@@ -39,16 +40,10 @@ async def see_to_agents(
             continue  # it runs on a machine that has its libraries
         if trust is not None and users_of(trust, agent):
             await _see_to_rights(link, trust, agent, written, may_admit=may_admit)
-        await _see_to_start(link, agent)
-
-
-async def _see_to_start(link: CommandSession, agent: Candidate) -> None:
-    with link.limit():
-        statuses = await values_below(link.client, STATUS / (agent.kind.kind, agent.name))
-    now = datetime.now(UTC)
-    states = {state_of(status, now) for path, status in statuses.items() if not is_device_status(path, status)}
-    if "running" not in states:
-        complain(f"{agent.label} is not running; on its host, run: {how_to_run(agent.kind.kind, agent.name)}")
+        if await is_running(link, agent):
+            await wait_for_outputs(link, agent, written)
+        elif trust is not None or Installation.of_this_host().nodes:  # elsewhere, agents are started by hand
+            complain(f"{agent.label} is not running; on its host, run: {how_to_run(kind, name)}")
 
 
 async def _see_to_rights(

@@ -1,0 +1,30 @@
+"""Finds the paths of configured outputs as the agents' planning does."""
+
+from __future__ import annotations
+
+import pytest
+
+from kvagents.framework.running.survey import survey
+from kvnode.client.undeclared import configured_outputs
+from kvnode.core.path import Path
+
+COIL = {"register": 0, "register_type": "coil"}
+
+
+@pytest.mark.parametrize(
+    ("shared", "own", "outputs"),
+    [
+        ({}, {"dest": "home.relay", "src": True}, ["home.relay"]),
+        ({}, {"state": "home.relay", "src": "set.relay"}, ["home.relay"]),
+        ({"dest": "home.board", "src": True}, {}, ["home.board.relay"]),
+        ({"dest": "home.board", "src": True}, {"src": False}, []),
+        ({"enabled": False}, {"dest": "home.relay", "src": True}, []),
+        ({}, {"dest": "home.relay"}, []),
+        ({}, {"dest": "home..", "src": True}, []),
+    ],
+)
+def test_outputs_agree_with_the_plan(shared, own, outputs):
+    root = Path.parse("agent.modbus.house")
+    entries = {root: {"host": "meter.lan", **shared}, root / "relay": COIL | own}
+    planned = [str(path) for path, source in survey(entries).points.items() if source.set is not None]
+    assert [str(path) for _, path in configured_outputs(entries)] == outputs == planned
