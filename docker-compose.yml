@@ -1,7 +1,7 @@
 # A demo on one machine. Real machines use compose/host; see docs/how-to/containers.md.
 #
 # Three nodes, and agents in containers of their own, each of which has a file in compose/:
-#     docker compose up --build                       the nodes, a 1-Wire bus without hardware, and the agent that reads it
+#     docker compose up --build                       the nodes, a simulated 1-Wire bus, and the agent that reads it
 #     docker compose --profile onewire up --build     the nodes and the agents that you name
 # Then, on this machine: kv watch home --node 127.0.0.1:27592    (kv list, kv status, ... likewise)
 #

@@ -1,11 +1,9 @@
-# A 1-Wire bus without hardware, and the agent that reads it into the nodes.
+# A simulated 1-Wire bus with three drifting temperatures, and the agent that reads them into the nodes.
 services:
   owserver:
     profiles: [onewire]
-    build:
-      context: ..
-      target: owserver
-    image: kvnode-owserver:local
+    image: kvnode-onewire:local
+    entrypoint: [/opt/kvnode/bin/python, -m, kvagents.onewire.simulated, --host, 0.0.0.0, --port, "4304"]
     restart: unless-stopped
     networks: [cluster]
 
@@ -16,7 +14,7 @@ services:
       target: agent
       args: {KIND: onewire}
     image: kvnode-onewire:local
-    command: [agent, run, onewire, house, --server, "owserver:4304", --dest, home.sensors,
+    command: [agent, run, onewire, house, --server, "owserver:4304", --dest, home.sensors, --interval, 2s,
               --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
     depends_on: [attic, cellar, garage, owserver]
     restart: unless-stopped

@@ -9,6 +9,7 @@ import re
 import shlex
 import subprocess
 import sys
+from contextlib import ExitStack, closing
 from functools import cache
 from itertools import pairwise
 from pathlib import Path
@@ -17,7 +18,10 @@ from typing import Any
 import pytest
 
 from compose.secure import secured
+from kvnode.client import Change
+from kvnode.client.sync import connect
 from kvnode.node.config.load import load
+from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.integration.build_context import ROOT
 from tests.support.command_lines import parsed
 
@@ -104,6 +108,25 @@ def test_each_image_is_built_once() -> None:
 
 def test_without_a_profile_the_nodes_have_a_bus_to_show() -> None:
     assert set(services_of()) == {*NODES, "owserver", "onewire"}
+
+
+def test_the_first_watch_shows_temperatures_that_change(services: dict[str, Any], tmp_path: Path) -> None:
+    port = str(free_port())
+    on_loopback = {"0.0.0.0": "127.0.0.1", "4304": port, "owserver:4304": f"127.0.0.1:{port}"}
+    bus = services["owserver"]["entrypoint"][1:]
+    agent = services["onewire"]["command"]
+    with NodeProcess("attic", tmp_path) as node, ExitStack() as stack:
+        agent = ["-m", "kvnode", *agent[: agent.index("--node")], "--node", node.address]
+        for words in (bus, agent):
+            command = [sys.executable, *(on_loopback.get(word, word) for word in words)]
+            process = stack.enter_context(subprocess.Popen(command, env=environment()))
+            stack.callback(process.kill)
+        client = stack.enter_context(connect(node.address))
+        first: dict[Any, float] = {}
+        for item in stack.enter_context(closing(client.watch("home"))):
+            if isinstance(item, Change) and first.setdefault(item.path, item.value) != item.value:
+                break
+    assert all(10 < celsius < 30 for celsius in first.values())
 
 
 @pytest.mark.parametrize("kind", AGENTS)
