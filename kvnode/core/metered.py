@@ -10,7 +10,6 @@ name learns of it. Each node that suspects a clone passes on all heartbeats of t
 
 from __future__ import annotations
 
-from .limits import Limits
 from .messages import Process
 from .peer_state import PeerState
 from .processes import Held
@@ -34,10 +33,3 @@ def _concerns_leaf(link: PeerState, inc: Incarnation, told: Ticks) -> bool:
     if inc in link.acks.wanted or name_of(inc) == link.name or durable_twin(inc) in link.progress.marks:
         return True
     return link.progress.estimate is None or not link.progress.estimate[inc] <= told
-
-
-def check_interval_ms(link: PeerState, limits: Limits) -> int:
-    """Return the time until the trees are next compared. A new link, or one that differs, gets the usual interval."""
-    comparison = link.comparison
-    is_routine = comparison.checks >= limits.retell_checks and not (comparison.mismatches or comparison.differing)
-    return limits.metered_check_ms if link.metered and is_routine else limits.check_ms

@@ -53,9 +53,8 @@ class PartialReplica:
         held = state.tree.get(version.key)
         older = may_be_late(link, version, held, self._asked(link, version))
         newer = any(may_supersede(version, old) and not version.covers(old) for old in held)
-        if older and not link.partial and len(link.doubts.doubted) < state.limits.unsure:
+        if older and not link.partial and link.doubts.hold_back(version.dot, state.limits.unsure):
             coverage.hit("partial-held-back")
-            link.doubts.hold_back(version.dot)
             link.progress.has_now(version)
         else:
             self._take(link, version, now)

@@ -146,9 +146,10 @@ class AckQueue:
         """Report without delay until this transaction is durable."""
         self.hurry = token
 
-    def end_hurry(self) -> None:
-        """Go back to the usual delay."""
-        self.hurry = None
+    def stored(self, token: int) -> None:
+        """Go back to the usual delay if the awaited transaction is among those that are durable now."""
+        if self.hurry is not None and self.hurry <= token:
+            self.hurry = None
 
     def want(self, inc: Incarnation, tick: int, most: int) -> None:
         """Note a leaf's request for acknowledgements."""

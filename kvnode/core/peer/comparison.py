@@ -3,6 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
+
+from kvnode.core.limits import Limits
+
+MOST_MISMATCHES: Final = 2
+"""At this many mismatches in a row, a link starts over with a digest."""
 
 
 @dataclass(slots=True)
@@ -24,33 +30,36 @@ class Comparison:
     differing: int = 0
     """The number of consecutive comparisons with the result ``different``."""
 
-    def count_check(self) -> None:
-        """Note that the timer has run out."""
+    def begin_check(self, now_ms: int, limits: Limits, *, is_metered: bool) -> None:
+        """Count a check, and schedule the next. A metered link checks rarely, unless it is new or the trees differ."""
         self.checks += 1
+        is_routine = self.checks >= limits.retell_checks and not (self.mismatches or self.differing)
+        self.check_at = now_ms + (limits.metered_check_ms if is_metered and is_routine else limits.check_ms)
 
-    def schedule(self, due: int) -> None:
-        """Set the time of the next check."""
-        self.check_at = due
-
-    def found_equal(self, wall: int) -> None:
-        """Record that the trees are equal."""
+    def found_equal(self, wall: int) -> bool:
+        """Record that the trees are equal. Return True if that is news: the first time, or after a difference."""
+        is_news = self.equal_at is None or self.differing > 0
         self.compared = (wall, "equal")
         self.equal_at = wall
         self.differing = 0
+        return is_news
 
-    def found_behind(self, wall: int) -> None:
-        """Record that one side lacks changes."""
-        self.compared = (wall, "behind")
-
-    def found_different(self, wall: int) -> None:
-        """Record that the trees differ, although both sides know the same ticks."""
+    def found_unequal(self, wall: int, limits: Limits, *, knows_same_ticks: bool) -> bool:
+        """Record that the trees differ. Return True once, when reconciliation has failed to repair them."""
+        if not knows_same_ticks:
+            self.compared = (wall, "behind")
+            return False
         self.compared = (wall, "different")
         self.differing += 1
+        return self.differing == limits.diverged_checks
 
-    def count_mismatch(self) -> None:
-        """Note that the sides know different ticks, although nothing is on its way."""
-        self.mismatches += 1
-
-    def reset_mismatches(self) -> None:
-        """Note that they know the same ticks, or start over with a digest."""
+    def ticks_compared(self, *, are_same: bool, is_idle: bool) -> bool:
+        """Take a periodic check of *known*. Return True if a mismatch persists, so that the link needs a new digest."""
+        if are_same:
+            self.mismatches = 0
+        elif is_idle:
+            self.mismatches += 1
+        if self.mismatches < MOST_MISMATCHES:
+            return False
         self.mismatches = 0
+        return True

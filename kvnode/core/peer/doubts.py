@@ -20,17 +20,23 @@ class Doubts:
     An older version may still be in flight on this link. The value is true if this peer has been queried since.
     """
 
-    def hold_back(self, dot: Dot) -> None:
-        """Note that a version was not applied."""
+    def hold_back(self, dot: Dot, most: int) -> bool:
+        """Hold a version back, unless `most` are held already. Return True if it must not be applied."""
+        if len(self.doubted) >= most:
+            return False
         self.doubted.add(dot)
+        return True
 
     def end_walk(self) -> None:
         """Forget the versions held back. Each has been queried, and has arrived by now if it is current."""
         self.doubted.clear()
 
-    def dropped(self, key: bytes) -> None:
-        """Note that another peer's verdict has dropped a version at this key."""
+    def dropped(self, key: bytes, most: int) -> bool:
+        """Note that another peer's verdict has dropped a version. Return False if `most` keys are in doubt already."""
+        if len(self.unsure) >= most:
+            return False
         self.unsure[key] = False
+        return True
 
     def queried(self, keys: Iterable[bytes]) -> None:
         """Note that a query about these keys is being sent."""

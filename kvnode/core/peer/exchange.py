@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
+import msgspec
+
 from kvnode.core import coverage
-from kvnode.core.messages import AckState, Digest
+from kvnode.core.messages import AckState, Digest, Process
 from kvnode.core.ticks import Incarnation, Known, Ticks
 
 
@@ -90,9 +92,17 @@ class DigestExchange:
         self.owed = Owed.NOTHING
         return is_owed
 
-    def keep_acks(self, states: Iterable[AckState]) -> None:
-        """Keep acknowledgements until the digest is resolved."""
+    def keep_acks(self, states: Sequence[AckState], most: int) -> None:
+        """Keep acknowledgements until the digest is resolved. Raises ValueError if that makes more than `most`."""
+        if len(self.early_acks) + len(states) > most:
+            raise ValueError("too many acknowledgements before the digest")
         self.early_acks += states
+
+    def amend_links(self, peer: Process, amended: Callable[[tuple[Process, ...]], tuple[Process, ...]]) -> None:
+        """Apply a change of the peer's links to its kept acknowledgements, which would bring a lost link back."""
+        for index, ack in enumerate(self.early_acks):
+            if (ack.name, ack.session) == peer and ack.links is not None:
+                self.early_acks[index] = msgspec.structs.replace(ack, links=amended(ack.links))
 
     def take_acks(self) -> tuple[AckState, ...]:
         """Remove and return the acknowledgements that were kept."""

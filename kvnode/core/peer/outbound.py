@@ -5,7 +5,7 @@ Each resolved digest of the peer starts over, in any phase::
     restart              finish, of a session that settles
     -------> COPYING ------------------------------------> COMPLETE
               |   ^
-         hold v   | release, suspend
+         hold v   | release_if_due, suspend
               HELD
 """
 
@@ -16,8 +16,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
+from kvnode.core import coverage
 from kvnode.core.backlog import Backlog
+from kvnode.core.entry import Version
+from kvnode.core.offers import ENVELOPE_BYTES, size_of, size_of_all
+from kvnode.core.peer.progress import Progress
+from kvnode.core.series import series_of
 from kvnode.core.ticks import Incarnation, Known, Ticks
+from kvnode.core.tree import Tree
 
 
 class OutboundPhase(Enum):
@@ -43,6 +49,50 @@ class Sending:
     settle: bool
     covered: dict[Incarnation, Ticks]
     """The ticks sent to a partial peer in place of the backlog's ranges; see gaps.py."""
+
+    def list_next_slice(self) -> bool:
+        """Add the next slice to `keys`. Return False if all slices have been listed."""
+        keys = next(self.slices, None)
+        if keys is None:
+            return False
+        self.keys.extend(keys)
+        return True
+
+    def take_chunk(self, tree: Tree, progress: Progress, chunk_bytes: int) -> tuple[list[Version], int]:
+        """Return the next versions that the peer lacks, with their size, and count them as sent."""
+        estimate = progress.estimate
+        assert estimate is not None
+        chunk = self._take_series(tree, progress, chunk_bytes)
+        size = size_of_all(chunk)
+        while self.keys and size < chunk_bytes:
+            lacking = [v for v in tree.get(self.keys[0]) if not estimate.has(v.inc, v.tick)]
+            if len(lacking) <= 1:
+                self.keys.popleft()
+            if lacking:
+                version = lacking[0]
+                progress.has_now(version)
+                chunk.append(version)
+                size += size_of(version)
+        return chunk, size
+
+    def _take_series(self, tree: Tree, progress: Progress, chunk_bytes: int) -> list[Version]:
+        """Take up to a chunk of the first keys at once, if their versions form a series that the peer lacks."""
+        assert progress.estimate is not None
+        versions: list[Version] = []
+        room = chunk_bytes
+        for held in map(tree.held, self.keys):
+            if room <= 0 or not isinstance(held, Version):
+                break
+            versions.append(held)
+            room -= len(held.body) + ENVELOPE_BYTES
+        series = series_of(versions)
+        if series is None or not progress.estimate.lacks_all(series.inc, series.ticks):
+            return []
+        coverage.hit("series-copied")
+        progress.has_series_now(series)
+        for _ in versions:
+            self.keys.popleft()
+        return versions
 
 
 @dataclass(slots=True)
@@ -79,7 +129,8 @@ class OutboundSessions:
         """Send nothing more until the peer's digest is resolved."""
         self.sending = None
         self.lazy_at = None
-        self.release()
+        if self.phase is OutboundPhase.HELD:
+            self.phase = OutboundPhase.COPYING
 
     def restart(self, incs: Iterable[Incarnation]) -> None:
         """Forget all that was sent, because a digest has replaced the estimate."""
@@ -93,10 +144,16 @@ class OutboundSessions:
         self.phase = OutboundPhase.HELD
         self.held_until = until
 
-    def release(self) -> None:
-        """Stop deferring the session."""
-        if self.phase is OutboundPhase.HELD:
-            self.phase = OutboundPhase.COPYING
+    def release_if_due(self, now_ms: int) -> bool:
+        """End a hold that has run out. Return True if the session must start now.
+
+        A scheduled session is dropped in either case, because the held one covers its work.
+        """
+        self.lazy_at = None
+        if self.held_until > now_ms:
+            return False
+        self.phase = OutboundPhase.COPYING
+        return True
 
     # -- the next session ------------------------------------------------------------------------------------
 
@@ -108,18 +165,26 @@ class OutboundSessions:
         """Make the next session cover these incarnations, in this order."""
         self.dirty = dict.fromkeys(incs)
 
-    def mark_stale(self) -> None:
-        """Make the next session to a partial peer end with a comparison."""
-        self.stale = True
-
-    def schedule(self, due: int) -> None:
-        """Have the next session start by this time."""
+    def schedule(self, inc: Incarnation, due: int) -> None:
+        """Include an incarnation in the next session, and have that start by this time."""
+        self.dirty[inc] = None
         if self.lazy_at is None or due < self.lazy_at:
             self.lazy_at = due
 
-    def unschedule(self) -> None:
-        """Stop the timer, because an event will start the next session."""
+    def schedule_comparison(self, inc: Incarnation, due: int) -> None:
+        """Schedule a session to a partial peer that ends with a comparison, because a version was dropped here."""
+        self.stale = True
+        self.schedule(inc, due)
+
+    def take_due_session(self, now_ms: int, *, is_window_full: bool) -> bool:
+        """Return True if the scheduled session must start now.
+
+        If it is due but has to wait, the timer stops. The end of the running session, or the drained link, starts it.
+        """
+        if self.lazy_at is None or self.lazy_at > now_ms:
+            return False
         self.lazy_at = None
+        return self.sending is None and not is_window_full
 
     def listed(self) -> None:
         """Note that a backlog has taken over all the work that was left."""

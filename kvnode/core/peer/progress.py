@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from kvnode.core.entry import Version
+from kvnode.core import coverage
+from kvnode.core.backlog import Backlog
+from kvnode.core.entry import Run, Version
 from kvnode.core.series import Series
-from kvnode.core.ticks import Incarnation, Known, Ticks
+from kvnode.core.ticks import EMPTY, Incarnation, Known, Ticks
 
 
 @dataclass(slots=True)
@@ -42,6 +44,24 @@ class Progress:
         if self.estimate is not None:
             for inc in ranges:
                 self.estimate.union(inc, ranges[inc])
+
+    def claim(self, backlog: Backlog, many_holes: int, *, is_partial: bool) -> dict[Incarnation, Ticks]:
+        """Count the ranges of a finished session as sent, and return them as its last message names them."""
+        assert self.estimate is not None
+        claimed = dict(backlog.ranges)
+        for inc, ticks in backlog.ranges.items():
+            has_many_holes = len(ticks.bounds) // 2 > many_holes
+            if has_many_holes and is_partial:
+                continue  # the peer gets no ranges, and they count as skipped
+            self.estimate.union(inc, ticks)
+            if has_many_holes:
+                coverage.hit("ranges-joined")  # the ticks that have been sent fill the holes between the ranges
+                claimed[inc] |= backlog.missing.get(inc, EMPTY) & self.estimate[inc]
+        return claimed
+
+    def append_run(self, run: Run) -> bool:
+        """Count a run as sent if it lies beyond all that the peer has of its incarnation. Return True if it does."""
+        return self.estimate is not None and self.estimate.extend(*run)
 
     def has_now(self, version: Version) -> None:
         """Record that the peer has or is being sent this version, and therefore knows the dots in its vector."""

@@ -88,10 +88,6 @@ class Repair:
         """Keep ticks for the next full walk."""
         self.covered = covered
 
-    def postpone(self, key: bytes) -> None:
-        """Keep a key for the next full walk."""
-        self.postponed.add(key)
-
     def begin_walk(self, ranges: list[KeyRange], keys: Iterable[bytes]) -> Walk:
         """Start a full walk, which takes over all that was kept for it."""
         self.walk = Walk(ranges, sorted({*keys, *self.postponed}), covered=self.covered)
@@ -100,18 +96,33 @@ class Repair:
         self.has_ignored_verdict = False
         return self.walk
 
-    def begin_query(self, keys: list[bytes]) -> Walk:
-        """Start a walk over these paths only."""
-        self.walk = Walk([], keys, whole=False)
+    def query_new(self, keys: Iterable[bytes], most: int) -> Walk | None:
+        """Start a walk over up to `most` keys that were not queried recently, if the link is free for that."""
+        if self.walk is not None or not self.settled:
+            return None
+        new = [key for key in keys if key not in self.asked][:most]
+        if not new:
+            return None
+        self.asked.update(new)
+        self.walk = Walk([], new, whole=False)
+        return self.walk
+
+    def query_again(self, key: bytes, most_postponed: int) -> Walk | None:
+        """Add a key to the running walk, keep it for the first full one, or return a new walk over this key only."""
+        if self.walk is not None:
+            if key not in self.walk.paths:
+                self.walk.add_paths([key])
+            return None
+        if not self.settled:
+            if len(self.postponed) < most_postponed:
+                self.postponed.add(key)
+            return None
+        self.walk = Walk([], [key], whole=False)
         return self.walk
 
     def end_walk(self) -> None:
         """Note that the walk has nothing left to ask."""
         self.walk = None
-
-    def note_asked(self, keys: Iterable[bytes]) -> None:
-        """Keep these tombstones from being queried again soon."""
-        self.asked.update(keys)
 
     def forget_asked(self) -> None:
         """Let all tombstones be queried again."""
