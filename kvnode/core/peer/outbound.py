@@ -127,7 +127,7 @@ class OutboundSessions:
 
     def suspend(self) -> None:
         """Send nothing more until the peer's digest is resolved."""
-        self.sending = None
+        self._abandon_session()
         self.lazy_at = None
         if self.phase is OutboundPhase.HELD:
             self.phase = OutboundPhase.COPYING
@@ -135,9 +135,13 @@ class OutboundSessions:
     def restart(self, incs: Iterable[Incarnation]) -> None:
         """Forget all that was sent, because a digest has replaced the estimate."""
         self.phase = OutboundPhase.COPYING
-        self.sending = None
+        self._abandon_session()
         self.skipped = Known()
         self.replace_dirty(incs)
+
+    def _abandon_session(self) -> None:
+        self.sending = None
+        self.pump_at = None
 
     def hold(self, until: int) -> None:
         """Defer the session, or defer it further."""
