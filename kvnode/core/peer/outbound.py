@@ -127,7 +127,7 @@ class OutboundSessions:
 
     def suspend(self) -> None:
         """Send nothing more until the peer's digest is resolved."""
-        self._abandon_session()
+        self._end_session()
         self.lazy_at = None
         if self.phase is OutboundPhase.HELD:
             self.phase = OutboundPhase.COPYING
@@ -135,13 +135,9 @@ class OutboundSessions:
     def restart(self, incs: Iterable[Incarnation]) -> None:
         """Forget all that was sent, because a digest has replaced the estimate."""
         self.phase = OutboundPhase.COPYING
-        self._abandon_session()
+        self._end_session()
         self.skipped = Known()
         self.replace_dirty(incs)
-
-    def _abandon_session(self) -> None:
-        self.sending = None
-        self.pump_at = None
 
     def hold(self, until: int) -> None:
         """Defer the session, or defer it further."""
@@ -217,6 +213,10 @@ class OutboundSessions:
 
     def finish(self, *, settle: bool) -> None:
         """End the session."""
-        self.sending = None
+        self._end_session()
         if settle:
             self.phase = OutboundPhase.COMPLETE
+
+    def _end_session(self) -> None:
+        self.sending = None
+        self.pump_at = None
