@@ -27,6 +27,7 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot
 from kvnode.node.clients.rows import RowEncoder, Scope
 from kvnode.node.clients.watch import WatchIndex, WatchStream
+from tests.support.replicas import check_peers
 
 NAMES = ("a", "b")
 SEEDS = 4_000 if os.environ.get("HYPOTHESIS_PROFILE") == "long" else 200
@@ -74,6 +75,7 @@ class Cluster:
                         self.wires[NAMES[name == "a"]].append((seq, message))
                     case Close():
                         raise AssertionError(effect)
+        check_peers(node)
 
     def link(self) -> None:
         self.link_id += 1

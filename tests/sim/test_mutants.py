@@ -28,6 +28,7 @@ TRY_FIRST = {
     "acknowledged-before-persist": "seed 15",
     "volatile-dots-persisted": "seed 4",
     "ranges-before-versions": "seed 33",
+    "pause-outlives-its-session": "seed 3",
     "readings-stored-late": "seed 7",
     "estimate-united": "seed 3",
     "estimate-without-holes": "seed 3",
@@ -51,6 +52,13 @@ def test_the_simulation_catches(mutant: Mutant) -> None:
     runs = sorted(mutant.runs, key=lambda one: one.name != TRY_FIRST.get(mutant.name))
     outcome = catch(replace(mutant, runs=runs))
     assert outcome.law is not None, f"survived {outcome.tries} runs: {mutant.about}"
+
+
+@pytest.mark.slow
+def test_only_the_invariants_catch_a_pause_that_outlives_its_session() -> None:
+    with planted(BY_NAME["pause-outlives-its-session"].patches):
+        report = run(3)
+    assert {broken.law for broken in report.broken} == {"peer-state"}
 
 
 @pytest.mark.slow

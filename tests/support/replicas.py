@@ -35,6 +35,7 @@ from kvnode.core.history import Past
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Event, PeerMessage, Versions
 from kvnode.core.path import Path, Pattern
+from kvnode.core.peer.invariants import check_peer
 from kvnode.core.policy import live, read
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot, Incarnation, Ticks
@@ -61,6 +62,12 @@ def dec(value: bytes) -> Any:
         return msgspec.msgpack.decode(value)
     except (ValueError, RecursionError):
         return value
+
+
+def check_peers(replica: Replica) -> None:
+    """Assert the invariants of each link."""
+    for link in replica.links.values():
+        assert check_peer(link) == [], f"{replica.name}, link {link.id}"
 
 
 class Store:
@@ -311,6 +318,7 @@ class Net:
         effects = self[label].take_effects()
         for effect in effects:
             self._do(label, self.nodes[label], effect)
+        check_peers(self[label])
         return bool(effects)
 
     def _do(self, label: str, node: Node, effect: Effect) -> None:
@@ -368,6 +376,7 @@ class Net:
             self.strangers[wire.target].got.append(message)
         elif wire.target in self.nodes:
             self[wire.target].receive(wire.target_link, seq, message, self.now)
+            check_peers(self[wire.target])
         return message
 
     def _close(self, label: str, link: int) -> None:

@@ -73,10 +73,14 @@ class AckQueue:
     """The reports for a peer, by the process that they are about."""
 
     tell: dict[Process, Telling] = field(default_factory=dict)
+    """Invariant: empty, as is `told`, until the handshake has ended."""
     told: dict[Process, ReportedState] = field(default_factory=dict)
     """The state last reported for each process, so that acknowledgements need only carry changes."""
     ack_at: int | None = None
-    """The time at which the first report is due."""
+    """The time at which the first report is due.
+
+    Invariant: None while `tell` is empty.
+    """
     hurry: int | None = None
     """The token of the transaction that a writer on the peer is waiting for."""
     must_restart: bool = False

@@ -19,7 +19,10 @@ class Comparison:
     checks: int = 0
     """The number of times that the timer has run out."""
     mismatches: int = 0
-    """The number of consecutive checks at which the ends of an idle link knew different ticks."""
+    """The number of consecutive checks at which the ends of an idle link knew different ticks.
+
+    Invariant: 0 <= mismatches < MOST_MISMATCHES.
+    """
     compared: tuple[int, str] | None = None
     """The wall-clock time and result of the last comparison.
 
@@ -28,7 +31,10 @@ class Comparison:
     equal_at: int | None = None
     """The wall-clock time of the last comparison that found the trees equal."""
     differing: int = 0
-    """The number of consecutive comparisons with the result ``different``."""
+    """The number of consecutive comparisons with the result ``different``.
+
+    Invariant: 0 before the first comparison, and after the result ``equal``.
+    """
 
     def begin_check(self, now_ms: int, limits: Limits, *, is_metered: bool) -> None:
         """Count a check, and schedule the next. A metered link checks rarely, unless it is new or the trees differ."""

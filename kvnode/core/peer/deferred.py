@@ -21,7 +21,10 @@ class Deferred:
     """The relays that are put off on one link."""
 
     awaited: dict[Incarnation, Awaited] = field(default_factory=dict)
-    """Incarnations whose missing ticks other nodes should send, longest wait first."""
+    """Incarnations whose missing ticks other nodes should send, longest wait first.
+
+    Invariant: ordered by `since`. Empty without an estimate, and for a partial peer.
+    """
     ack_lag_ms: int = 0
     """The smoothed time that the peer takes to acknowledge changes from other nodes."""
 

@@ -13,7 +13,10 @@ class Doubts:
     """The versions and paths that only a reply on this link can clear."""
 
     doubted: set[Dot] = field(default_factory=set)
-    """Versions from this peer that a partial replica holds back until a reply confirms them."""
+    """Versions from this peer that a partial replica holds back until a reply confirms them.
+
+    Invariant: empty if the peer is partial too.
+    """
     unsure: dict[bytes, bool] = field(default_factory=dict)
     """Keys at which another peer's verdict dropped a version from this partial replica.
 

@@ -30,16 +30,26 @@ class DigestExchange:
     announced: Known
     """Our *known* as of our hello or last digest."""
     owed: Owed = Owed.NOTHING
+    """Invariant: NOTHING while there is an estimate, and never FIRST_DIGEST on the side that has dialled."""
     is_peer_fed: bool = False
     """True if the peer's digest said that it is catching up from another node."""
     resolving: Known | None = None
-    """The incomplete estimate, while buckets of the peer's digest are outstanding."""
+    """The incomplete estimate, while buckets of the peer's digest are outstanding.
+
+    Invariant: None while there is an estimate.
+    """
     asks: int = 0
     """The number of unanswered bucket requests."""
     late_answers: int = 0
-    """The number of those requests that concern an outdated digest."""
+    """The number of those requests that concern an outdated digest.
+
+    Invariant: 0 <= late_answers <= asks.
+    """
     early_acks: list[AckState] = field(default_factory=list)
-    """Acknowledgements that came before the digest they refer to was resolved."""
+    """Acknowledgements that came before the digest they refer to was resolved.
+
+    Invariant: empty while there is an estimate.
+    """
 
     def await_digest(self) -> None:
         """Let the peer send the first digest."""

@@ -34,14 +34,24 @@ class InboundSessions:
     epoch: int = 0
     """The number of digests that we have sent."""
     received_at: int | None = None
-    """The time at which a full peer's session was requested or last delivered data. Set only while COPYING."""
+    """The time at which a full peer's session was requested or last delivered data.
+
+    Invariant: set only in the phase COPYING, and never for a partial peer.
+    """
     refused: set[Incarnation] = field(default_factory=set)
-    """Closed incarnations with ticks that were refused in this epoch."""
+    """Closed incarnations with ticks that were refused in this epoch.
+
+    Invariant: empty unless taint == epoch.
+    """
     taint: int = -1
-    """The epoch of the last refusal. The ranges of sessions up to that epoch are void."""
+    """The epoch of the last refusal. The ranges of sessions up to that epoch are void.
+
+    Invariant: taint <= epoch.
+    """
     group: list[Version] = field(default_factory=list)
     """The versions received so far of a group that takes effect together."""
     group_bytes: int = 0
+    """Invariant: 0 exactly if `group` is empty."""
 
     def request(self, now_ms: int, *, hold: bool, is_partial: bool) -> None:
         """Begin an epoch. Other links do not wait for the session of a peer that `is_partial`."""

@@ -14,7 +14,10 @@ class Neighbours:
 
     listed: tuple[Process, ...] | None = None
     links: frozenset[Process] = frozenset()
-    """The peer's own links. `listed` has them as reported, or None before the first report."""
+    """The peer's own links. `listed` has them as reported, or None before the first report.
+
+    Invariant: the set of `listed`.
+    """
     near: frozenset[str] = frozenset()
     """The names in `links` or, before the first report, those that the process was last known to be linked to.
 

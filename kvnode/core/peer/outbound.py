@@ -100,21 +100,32 @@ class OutboundSessions:
     """The running session, and the work that is left for the next one."""
 
     phase: OutboundPhase = OutboundPhase.COPYING
+    """Invariant: HELD only for a full peer with an estimate. In COPYING, an estimate implies a session that settles."""
     held_until: int = 0
     """In the phase HELD, the time at which the session starts after all."""
     epoch: int = 0
     """The number of digests that the peer has sent."""
     sending: Sending | None = None
+    """Invariant: None while the peer is held or has no estimate. A session is paused, or waits for the window."""
     pump_at: int | None = None
-    """The time at which a session goes on that has used up its turn."""
+    """The time at which a session goes on that has used up its turn.
+
+    Invariant: None while no session runs.
+    """
     skipped: Known = field(default_factory=Known)
     """Ticks that sessions need not list again, because they have been sent or cannot be."""
     dirty: dict[Incarnation, None] = field(default_factory=dict)
     """The incarnations in which ``known - estimate`` may have ticks that the running session does not cover."""
     lazy_at: int | None = None
-    """The time at which a session over those is due."""
+    """The time at which a session over those is due.
+
+    Invariant: None without an estimate, and while `dirty` is empty.
+    """
     stale: bool = False
-    """True if a partial peer may hold a version that a verdict dropped here. Only a comparison can reveal that."""
+    """True if a partial peer may hold a version that a verdict dropped here. Only a comparison can reveal that.
+
+    Invariant: only a partial peer is stale.
+    """
 
     @property
     def is_idle(self) -> bool:

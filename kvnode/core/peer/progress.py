@@ -17,7 +17,10 @@ class Progress:
     """Our knowledge of a peer's *known*. The estimate only grows, until a digest replaces it."""
 
     estimate: Known | None = None
-    """The ticks that the peer has or is being sent. None while its digest is not resolved."""
+    """The ticks that the peer has or is being sent. None while its digest is not resolved.
+
+    Invariant: None until the handshake ends, which the first estimate brings about.
+    """
     base: Known = field(default_factory=Known)
     """The peer's *known* as of its digest. Its first acknowledgements are relative to this."""
     durable: Known = field(default_factory=Known)

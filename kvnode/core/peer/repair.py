@@ -73,6 +73,7 @@ class Repair:
     """The walks of a link, of which one runs at a time."""
 
     walk: Walk | None = None
+    """Invariant: None for a partial peer. Until the link has `settled`, a walk is `whole`."""
     covered: Covered | None = None
     """Ticks to adopt after the next full walk."""
     postponed: set[bytes] = field(default_factory=set)

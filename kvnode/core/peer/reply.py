@@ -21,7 +21,10 @@ class Reply:
     steps: Iterator[Pause] | None = None
     """The rest of the reply."""
     resume_at: int | None = None
-    """The time at which that goes on, or None if it waits for the link to drain."""
+    """The time at which that goes on, or None if it waits for the link to drain.
+
+    Invariant: None without `steps`.
+    """
 
     def begin(self, steps: Iterator[Pause], now_ms: int) -> None:
         """Take the first step of a reply. Raises ValueError if the last one is unfinished."""

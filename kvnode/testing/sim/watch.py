@@ -14,6 +14,7 @@ from kvnode.core.effects import Deliver, Notify, Persist, Report, Send
 from kvnode.core.entry import Siblings, Version, decode_record
 from kvnode.core.messages import PathTell, Versions
 from kvnode.core.path import Path
+from kvnode.core.peer.invariants import check_peer
 from kvnode.core.policy import live, read
 from kvnode.core.ticks import Dot
 from kvnode.node.acks import missing, parse_ack
@@ -212,7 +213,10 @@ class Watch:
         check_known(self._world, process)
 
     def after_input(self, process: Process) -> None:
-        """Serve the watchers, and check the writes that have reached their ack level."""
+        """Check the state of each link, serve the watchers, and check the writes that have reached their ack level."""
+        for link in process.replica.links.values():
+            for invariant in check_peer(link):
+                self._world.broken("peer-state", f"{process.label}, link {link.id}: not true that {invariant}")
         for watcher in self.watchers.values():
             watcher.pump(process)
         view = self.view(process)

@@ -10,7 +10,7 @@ from kvnode.core.effects import Now, Persist
 from kvnode.core.entry import Run, Version
 from kvnode.core.messages import End
 from kvnode.core.path import Pattern
-from kvnode.core.peer.outbound import Sending
+from kvnode.core.peer.outbound import OutboundSessions, Sending
 from kvnode.core.peer.progress import Progress
 from kvnode.core.peer_state import PeerState
 from kvnode.core.restore import Restorable
@@ -85,6 +85,12 @@ def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
             link.progress.estimate.union(inc, ticks)
         sending.backlog.ranges.clear()
     _pump(self, link, now)
+
+
+@bug("pause-outlives-its-session", OutboundSessions, "_end_session")
+def end_but_stay_paused(self: OutboundSessions) -> None:
+    """A paused session ends, and leaves its timer running."""
+    self.sending = None
 
 
 @bug("ranges-from-a-moving-known", Sync, "_finish", trace("written-during-a-session.plan"))
