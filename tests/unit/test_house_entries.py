@@ -114,6 +114,13 @@ def table(name: str) -> list[dict[str, Any]]:
     return list(TABLES[name].rows({path[len(top) :]: value for path, value in below(top).items()}, UTC))
 
 
+def test_a_claim_with_its_lock() -> None:
+    (value,) = values_in("claim-lock.jsonl").values()
+    claim = Claim.from_value(value)
+    assert claim.lock == LockId("b007", 90210, (FolderId(45826, 1311), FolderId(58, 2)))
+    assert claim.value() == value
+
+
 def test_the_declaration_of_a_point():
     point = points().point(P("home.valve.limit"))
     assert (point.command, point.min, point.max) == (P("home.valve.limit.set"), 5, 30)
@@ -534,10 +541,3 @@ def test_the_logins_of_a_broker() -> None:
     policy = LoginPolicy.from_value(value)
     assert [policy.is_under_acl(user) for user in ("lamp", "", "owner")] == [True, True, False]
     assert policy.value() == value
-
-
-def test_a_claim_with_its_lock() -> None:
-    (value,) = values_in("claim-lock.jsonl").values()
-    claim = Claim.from_value(value)
-    assert claim.lock == LockId("b007", 90210, (FolderId(45826, 1311), FolderId(58, 2)))
-    assert claim.value() == value

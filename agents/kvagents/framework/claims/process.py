@@ -60,7 +60,9 @@ class Process:
         """Return True if a claim names this machine's host name and this data folder, with another boot."""
         (name, _, boot) = self.host.partition("/")
         (its_name, _, its_boot) = claim.host.partition("/")
-        if not boot or not its_boot or boot == its_boot or name != its_name:
+        if not boot or not its_boot:
+            return False
+        if name != its_name or boot == its_boot:
             return False
         return self.lock is None or claim.lock is None or self.lock.has_folder_of(claim.lock)
 

@@ -13,12 +13,11 @@ from typing import Final
 import anyio
 
 from kvagents.framework.cli.admitting import Candidate, users_of
+from kvagents.framework.cli.console import ConsoleSession, warn
 from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.survey import survey
 from kvagents.framework.tree.grants import CHECK_S
 from kvagents.framework.tree.reads import values_below
-from kvnode.cli.connecting.session import CommandSession
-from kvnode.cli.errors import complain
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT
@@ -29,7 +28,7 @@ PATIENCE_S: Final = 2 * CHECK_S
 """An agent notices new rights within :data:`CHECK_S`."""
 
 
-async def is_running(link: CommandSession, agent: Candidate) -> bool:
+async def is_running(link: ConsoleSession, agent: Candidate) -> bool:
     """Return True if an instance of the agent reports that it runs."""
     with link.limit():
         statuses = await values_below(link.client, STATUS / (agent.kind.kind, agent.name))
@@ -38,7 +37,7 @@ async def is_running(link: CommandSession, agent: Candidate) -> bool:
     return "running" in states
 
 
-async def wait_for_outputs(link: CommandSession, agent: Candidate, written: Collection[Path] = ()) -> None:
+async def wait_for_outputs(link: ConsoleSession, agent: Candidate, written: Collection[Path] = ()) -> None:
     """Wait until a running agent has declared its outputs, or those of the `written` entries. Warn if it does not."""
     pending = await _permitted_outputs(link, agent)
     if written:
@@ -56,24 +55,29 @@ async def wait_for_outputs(link: CommandSession, agent: Candidate, written: Coll
                     return
     first = min(map(str, pending))
     subject = f"{first} takes" if len(pending) == 1 else f"{first} and {len(pending) - 1} more take"
-    complain(f"warning: {subject} no commands yet; see kv agent status")
+    warn(f"{subject} no commands yet; see kv agent status")
 
 
 def _is_configured_by(source: Source, entries: Collection[Path]) -> bool:
     return any(source.config[:size] in entries for size in range(len(source.config) + 1))
 
 
-async def _permitted_outputs(link: CommandSession, agent: Candidate) -> dict[Path, Source]:
+async def _permitted_outputs(link: ConsoleSession, agent: Candidate) -> dict[Path, Source]:
     """Plan the agent, and return the points that take commands, except those for which it lacks the rights."""
+    root = ROOT / (agent.kind.kind, agent.name)
     with link.limit():
-        entries = await values_below(link.client, ROOT / (agent.kind.kind, agent.name))
+        entries = await values_below(link.client, root)
         entries |= await values_below(link.client, ABOUT)
         trust = await link.client.trust.get()
     all_rights = [] if trust is None else [rights_of(trust, user) for user in users_of(trust, agent)]
+    plans = survey(entries).plans
+    if root not in plans:
+        return {}
     outputs = {}
-    for path, source in survey(entries).points.items():
-        if source.set is None:
-            continue
-        if all(rights.may(path, WRITE) and rights.may(source.set, WRITE) for rights in all_rights):
-            outputs[path] = source
+    for points in plans[root].points.values():
+        for path, source in points.items():
+            if source.set is None:
+                continue
+            if all(rights.may(path, WRITE) and rights.may(source.set, WRITE) for rights in all_rights):
+                outputs[path] = source
     return outputs
