@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
+import msgspec
+
 from kvnode.core import coverage
-from kvnode.core.messages import AckState, Digest
+from kvnode.core.messages import AckState, Digest, Process
 from kvnode.core.ticks import Incarnation, Known, Ticks
 
 
@@ -28,16 +30,26 @@ class DigestExchange:
     announced: Known
     """Our *known* as of our hello or last digest."""
     owed: Owed = Owed.NOTHING
+    """Invariant: NOTHING while there is an estimate, and never FIRST_DIGEST on the side that has dialled."""
     is_peer_fed: bool = False
     """True if the peer's digest said that it is catching up from another node."""
     resolving: Known | None = None
-    """The incomplete estimate, while buckets of the peer's digest are outstanding."""
+    """The incomplete estimate, while buckets of the peer's digest are outstanding.
+
+    Invariant: None while there is an estimate.
+    """
     asks: int = 0
     """The number of unanswered bucket requests."""
     late_answers: int = 0
-    """The number of those requests that concern an outdated digest."""
+    """The number of those requests that concern an outdated digest.
+
+    Invariant: 0 <= late_answers <= asks.
+    """
     early_acks: list[AckState] = field(default_factory=list)
-    """Acknowledgements that came before the digest they refer to was resolved."""
+    """Acknowledgements that came before the digest they refer to was resolved.
+
+    Invariant: empty while there is an estimate.
+    """
 
     def await_digest(self) -> None:
         """Let the peer send the first digest."""
@@ -90,9 +102,17 @@ class DigestExchange:
         self.owed = Owed.NOTHING
         return is_owed
 
-    def keep_acks(self, states: Iterable[AckState]) -> None:
-        """Keep acknowledgements until the digest is resolved."""
+    def keep_acks(self, states: Sequence[AckState], most: int) -> None:
+        """Keep acknowledgements until the digest is resolved. Raises ValueError if that makes more than `most`."""
+        if len(self.early_acks) + len(states) > most:
+            raise ValueError("too many acknowledgements before the digest")
         self.early_acks += states
+
+    def amend_links(self, peer: Process, amended: Callable[[tuple[Process, ...]], tuple[Process, ...]]) -> None:
+        """Apply a change of the peer's links to its kept acknowledgements, which would bring a lost link back."""
+        for index, ack in enumerate(self.early_acks):
+            if (ack.name, ack.session) == peer and ack.links is not None:
+                self.early_acks[index] = msgspec.structs.replace(ack, links=amended(ack.links))
 
     def take_acks(self) -> tuple[AckState, ...]:
         """Remove and return the acknowledgements that were kept."""
