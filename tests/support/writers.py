@@ -1,15 +1,15 @@
 """Finds the modules that change the fields of a state, by reading their source.
 
-Fields are recognised by name; of two with one name, a file is taken to mean its own. A change is an assignment, a
-``del``, or a call such as ``append``, also through a local variable that stands for the field. Constructors only give
-fields their first values, and do not count.
+Fields are recognised by name. Where two classes have the same field, a variable that is named after a class decides, or
+else the file's own class. A change is an assignment, a ``del``, or a call such as ``append``, also through a local
+variable that stands for the field. Constructors only give fields their first values, and do not count.
 """
 
 from __future__ import annotations
 
 import ast
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 CHANGING_CALLS = frozenset(
@@ -19,27 +19,33 @@ CHANGING_CALLS = frozenset(
 CONSTRUCTORS = ("__init__", "__post_init__")
 
 
-def writers(state_files: Iterable[Path], classes: set[str], files: Iterable[Path]) -> dict[str, set[Path]]:
-    """Return the `files` that change each field of the `classes`, which the `state_files` define."""
-    fields = {}
-    homes = {}
-    for file in state_files:
-        for node in ast.walk(ast.parse(file.read_text())):
-            if isinstance(node, ast.ClassDef) and node.name in classes:
-                fields[node.name] = set(_fields_of(node))
-                homes[node.name] = file
+def writers(classes: set[str], files: Iterable[Path]) -> dict[str, set[Path]]:
+    """Return the `files` that change each field of the `classes`."""
+    modules = {file: ast.parse(file.read_text()) for file in files}
+    fields_in = {
+        file: {node.name: set(_fields_of(node)) for node in module.body if isinstance(node, ast.ClassDef)}
+        for file, module in modules.items()
+    }
+    fields = {name: own[name] for own in fields_in.values() for name in own.keys() & classes}
     assert fields.keys() == classes, f"these classes have moved: {classes - fields.keys()}"
 
     found: dict[str, set[Path]] = defaultdict(set)
-    for file in files:
-        for own_class, function in _functions(ast.parse(file.read_text())):
+    for file, module in modules.items():
+        for own_class, function in _functions(module):
             for attribute in _changed_in(function):
-                is_own = isinstance(attribute.value, ast.Name) and attribute.value.id == "self"
-                candidates = {own_class} & classes if is_own else classes
-                names = [name for name in candidates if attribute.attr in fields[name]]
-                for name in [name for name in names if homes[name] == file] or names:
+                names = _having(attribute.attr, fields_in[file]) or _having(attribute.attr, fields)
+                variable = ast.unparse(attribute.value)
+                if variable == "self":
+                    names &= {own_class}
+                elif any(variable.title() in _having(attribute.attr, own) for own in fields_in.values()):
+                    names = {variable.title()}
+                for name in names & classes:
                     found[f"{name}.{attribute.attr}"].add(file)
     return dict(found)
+
+
+def _having(field: str, classes: Mapping[str, set[str]]) -> set[str]:
+    return {name for name, fields in classes.items() if field in fields}
 
 
 def _fields_of(cls: ast.ClassDef) -> Iterator[str]:

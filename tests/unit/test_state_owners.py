@@ -9,6 +9,11 @@ from tests.support.writers import writers
 ROOT = Path(__file__).parents[2]
 RULES = "agents/kvagents/rules"
 STATES = {
+    "peer": (
+        "PeerState Telling ReportedState AckQueue Channel Comparison Awaited Deferred Doubts DigestExchange Neighbours "
+        "InboundSessions Sending OutboundSessions Progress Walk Repair Reply",
+        ["kvnode/core"],
+    ),
     "rule": (
         "Running State Status TriggerMarks CurrentRun TracedRun Setting",
         [f"{RULES}/{folder}" for folder in ("model", "arbitration", "engine", "runtime", "simulation")],
@@ -25,10 +30,10 @@ STATES = {
 def test_each_field_has_one_writer(state):
     classes, folders = STATES[state]
     files = [file for folder in folders for file in (ROOT / folder).rglob("*.py")]
-    found = writers(files, set(classes.split()), files)
+    found = writers(set(classes.split()), files)
     shared = {field: sorted(file.name for file in owners) for field, owners in found.items() if len(owners) > 1}
     assert len(found) > 30
-    assert shared == {}
+    assert not shared, shared
 
 
 @pytest.mark.parametrize(
@@ -48,4 +53,4 @@ def test_a_second_writer_is_found(tmp_path, statement, is_change):
     owner.write_text("class Door:\n    keys: list\n    def lose(self):\n        self.keys.pop()\n")
     other = tmp_path / "other.py"
     other.write_text(f"def use(house, door):\n    {statement}\n")
-    assert writers([owner], {"Door"}, [owner, other]) == {"Door.keys": {owner, other} if is_change else {owner}}
+    assert writers({"Door"}, [owner, other]) == {"Door.keys": {owner, other} if is_change else {owner}}
