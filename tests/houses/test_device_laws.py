@@ -23,7 +23,7 @@ BUGS = {
     ),
     "a return is a wall switch": Bug(110, "causes_have_writes", {f"{MACHINE}.away": returns(None)}),
     "a lock gets no more time than a relay": Bug(
-        281, "slow_is_not_failed", {f"{DRIVING}.drive.PATIENCE_S": lambda _: {"lock": 0.0}}
+        281, "slow_is_not_failed", {f"{DRIVING}.drive.TIMEOUT_S": lambda _: {"lock": 0.0}}
     ),
     "false is never late": Bug(21, "writes_have_causes", {"kvagents.rules.runtime.outbox._is_late": returns(False)}),
     "any path takes commands": Bug(

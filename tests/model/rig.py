@@ -16,8 +16,8 @@ from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import Delivery, PartState, Save, SharedWrite, Traits, Write
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.errors import Failed
-from kvagents.framework.planning.habits import PATIENCE_S, Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
+from kvagents.framework.planning.profiles import TIMEOUT_S, Profile
 from kvagents.rules.engine.engine import Engine
 from kvagents.rules.model.facts import Fact
 from kvagents.rules.model.state import State
@@ -373,16 +373,16 @@ def _point(device: Device, name: str, kind: str, value: Any) -> Point:
     """Describe a part as the MQTT agent does for a device with a state topic and an availability topic."""
     path = Path.parse(f"{OUTPUT}.{name}" if name else OUTPUT)
     answer_s = 0.0 if kind == "cover" else 3.0
-    patience_s = TRAVEL_S if device.contacts else PATIENCE_S.get(kind, answer_s)
-    habits = Habits(name, kind, answer_s, patience_s, opens_a_way=device.is_entrance)
+    timeout_s = TRAVEL_S if device.contacts else TIMEOUT_S.get(kind, answer_s)
+    profile = Profile(name, kind, answer_s, timeout_s, opens_a_way=device.is_entrance)
     rules = OutputRules(fail_safe=NOTHING if device.fail_safe is None else device.fail_safe, restore=device.restore)
-    return Point(path, Traits(path / ("set",), rules, habits, is_read=True, tells_absence=True), value)
+    return Point(path, Traits(path / ("set",), rules, profile, is_read=True, tells_absence=True), value)
 
 
 def _planned(setup: Setup, points) -> dict[str, Any]:
     sources = {
         str(point.path): Source(
-            "mqtt/bus", point.path, kind=point.traits.habits.kind, set=point.traits.src, accepts="level"
+            "mqtt/bus", point.path, kind=point.traits.profile.kind, set=point.traits.src, accepts="level"
         )
         for point in points
     }

@@ -172,7 +172,7 @@ def played(text, order):
         ("lamp:bare", OUTAGES, "kvagents.rules.arbitration.reconciler.Reconciler._withdraw", None),
         ("setpoint:at", OUTAGES, "kvagents.rules.arbitration.debts.Debts._can_pay", False),
         ("lamp:else", PEOPLE, "kvagents.rules.arbitration.reconciler.Reconciler._resend", None),
-        ("door:bare", PEOPLE, "kvagents.framework.planning.habits.Habits.needs_cause", False),
+        ("door:bare", PEOPLE, "kvagents.framework.planning.profiles.Profile.needs_cause", False),
         ("lamp:else", OUTAGES, "kvagents.framework.driving.reconcile.restore", False),
     ],
 )

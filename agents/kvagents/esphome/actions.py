@@ -10,7 +10,7 @@ import aioesphomeapi as api
 
 from kvagents.esphome.parts import Command, EntityPart
 from kvagents.framework import Failed, shown
-from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.profiles import MAIN
 from kvagents.framework.toolbox.adoption import element_of
 from kvagents.framework.toolbox.checks import truth, within
 

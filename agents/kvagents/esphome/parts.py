@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 import aioesphomeapi as api
 from aioesphomeapi import ClimateFeature, LightColorCapability
 
-from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.profiles import MAIN
 from kvagents.framework.toolbox.checks import CHANNELS, one_of, rgb_of, truth, within
 from kvnode.model.device_classes import BINARY_KINDS, HALF_OPEN, Meaning, meaning_of
 

@@ -12,7 +12,7 @@ from pyhap.const import HAP_SERVER_STATUS
 from pyhap.iid_manager import IIDManager
 
 from kvagents.framework import Known, Link, WatchItem
-from kvagents.framework.planning.habits import PATIENCE_S, Habits
+from kvagents.framework.planning.profiles import TIMEOUT_S, Profile
 from kvagents.homekit.selection import Function, Thing
 from kvagents.homekit.services import PRESS, TRAVEL_TARGETS, Readings, Trait, commands, travel_target
 from kvagents.homekit.thermostat import HIGH, LOW, MODE, TARGET, Thermostat
@@ -94,8 +94,8 @@ class Panel:
         self._commanded: Final[dict[str, Any]] = {}
         self._accepted: Final[dict[str, Any]] = {}
         self._has_ignored_a_command = False
-        self._habits: Final = Habits(kind=self.service.main.kind_name)
-        self._patience_s: Final = PATIENCE_S.get(self._habits.kind or "", QUICK_DEVICE_S)
+        self._profile: Final = Profile(kind=self.service.main.kind_name)
+        self._patience_s: Final = TIMEOUT_S.get(self._profile.kind or "", QUICK_DEVICE_S)
         self._travel: Final = Travel(reports_movement=bool(self.service.travel and self.service.travel[1]))
         self._is_live = False
         self.close = link.subscribe(self.service.main.path, self._hear) if PRESS in self.traits else lambda: None
@@ -151,7 +151,7 @@ class Panel:
             return
         self._reported[name] = value
         if name in self._awaited:
-            has_obeyed = self._habits.is_close(char.value, value)
+            has_obeyed = self._profile.is_close(char.value, value)
             if not has_obeyed and now < self._awaited[name]:
                 return
             del self._awaited[name]
@@ -252,7 +252,7 @@ class Panel:
         if result.outcome is Outcome.PENDING and self.is_lost:
             return False
         if result.outcome is Outcome.PENDING or (result.outcome is Outcome.SENT and result.message):
-            return not self._has_ignored_a_command or self._habits.kind in PATIENCE_S
+            return not self._has_ignored_a_command or self._profile.kind in TIMEOUT_S
         if result.is_carried_out:
             self._has_ignored_a_command = False
         return result.is_carried_out

@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework import ConversionError, Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.planning.habits import PATIENCE_S
+from kvagents.framework.planning.profiles import TIMEOUT_S
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text
@@ -49,7 +49,7 @@ class ServedPoint:
         is_reported = point.input is not None and point.state_address != point.address
         kind = point.input.kind if point.input is not None and is_reported else None
         is_slow = kind == ("lock" if point.confirm else "cover")
-        self._patience_s: Final = PATIENCE_S[kind] if kind is not None and is_slow else 0.0
+        self._patience_s: Final = TIMEOUT_S[kind] if kind is not None and is_slow else 0.0
         """For a slow device. No write waits for its report."""
 
     @property

@@ -38,7 +38,7 @@ async def require_connection(link: Link, output: Output, topics: Collection[str]
         return
     part = link.outputs.machine(output).parts[output.path]
     delivery = part.writing
-    if delivery is not None and part.traits.habits.is_door:
+    if delivery is not None and part.traits.profile.is_door:
         with anyio.move_on_after(min(delivery.expires - SYSTEM.steady(), REDIAL_S)):
             if await _reconnects(link, missing) and part.delivery is delivery:
                 return

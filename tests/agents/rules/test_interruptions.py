@@ -288,7 +288,9 @@ def test_what_a_safety_rule_cannot_be(more, said):
     assert said in problem
 
 
-@pytest.mark.parametrize(("back", "log"), [("00:05", ["00:05:00 True", "00:10:00 False"]), ("00:15", ["00:15:00 False"])])
+@pytest.mark.parametrize(
+    ("back", "log"), [("00:05", ["00:05:00 True", "00:10:00 False"]), ("00:15", ["00:15:00 False"])]
+)
 def test_a_valve_reopens_for_the_rest_of_its_time(back, log):
     rule = {"in": "home", "while": "dry", "do": [{"valve": True}, "10 min", {"valve": False}], "else": {"valve": False}}
     home = House({"water": rule}, dry=True)

@@ -21,7 +21,7 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
-from kvagents.framework.planning.habits import STOP
+from kvagents.framework.planning.profiles import STOP
 from kvnode.model.causes import Reason
 from kvnode.model.fencing import DEPOSED
 from kvnode.model.holds import ENDED, Intent, SafetyHold
@@ -99,7 +99,7 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
     if part.traits.rules.is_action:
         if command.mark.intent is Intent.HOLD:
             return "an action cannot be held"
-        is_manual_stop = part.traits.habits.name == STOP and not command.is_automatic
+        is_manual_stop = part.traits.profile.name == STOP and not command.is_automatic
         if is_known or is_manual_stop or len(device.parts) == 1:
             return None
     ruling = device.safety.ruling

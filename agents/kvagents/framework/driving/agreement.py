@@ -55,5 +55,5 @@ def accept_wall_switch(device: DeviceState, part: PartState, value: Any) -> None
 def _follow_move(part: PartState) -> None:
     """Let a blind's "up" or "down" stand for the held position."""
     position = part.main
-    if part.traits.habits.kind == "move" and position is not None and position.slots.safety is not None:
+    if part.traits.profile.kind == "move" and position is not None and position.slots.safety is not None:
         request_slot.replace_own_value(position, position.slots.safety.value)

@@ -16,7 +16,7 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import TRAVEL_S
+from kvagents.framework.planning.profiles import TRAVEL_S
 from kvnode.model.causes import OBSERVED, Attribution, Reason
 from kvnode.model.holds import Decision
 
@@ -71,7 +71,7 @@ def note_expected(device: DeviceState, part: PartState, value: Any, *, has_chang
 def note_unexplained(device: DeviceState, part: PartState, value: Any) -> None:
     """Note a value that was not seen to come about. The recorded cause stands if it names this value."""
     current = part.causes.current
-    if current is None or not part.traits.habits.is_close(current.value, value):
+    if current is None or not part.traits.profile.is_close(current.value, value):
         part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
 
 
@@ -126,7 +126,7 @@ def _is_awaited(part: PartState, now: float) -> bool:
         return True
     if reports.travel is not None and now < reports.travel.until:
         return True
-    return now < reports.expected_since + max(TRAVEL_S, part.traits.habits.asleep_s)
+    return now < reports.expected_since + max(TRAVEL_S, part.traits.profile.asleep_s)
 
 
 def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
@@ -136,7 +136,7 @@ def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
         if write.value is None:
             causes.note_effect(write)
             return
-        if part.traits.habits.is_close(write.value, value):
+        if part.traits.profile.is_close(write.value, value):
             causes.note_effect(write._replace(value=value))
             return
         if is_number(value):

@@ -133,7 +133,7 @@ class Choices:
         A host that does not know of a hold takes its effect on the device for a wall switch.
         """
         own = self.current
-        is_close = part.traits.habits.is_close
+        is_close = part.traits.profile.is_close
         if other.since is None or other.choice in self._known:
             return False
         if self.is_held and other.by == DEVICE and is_close(part.slots.last_value.value, other.found):

@@ -17,7 +17,7 @@ from kvagents.framework.driving.part.reports import ExpectedChange
 from kvagents.framework.driving.part.travel import Travel, is_closer, usual_s
 from kvagents.framework.driving.parts import SETTLE_S, PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S
+from kvagents.framework.planning.profiles import TIMEOUT_S, TRAVEL_S
 from kvnode.model.causes import Attribution
 
 GROUP_S: Final = 15.0
@@ -69,7 +69,7 @@ def _on_its_travel(part: PartState, now: float) -> Origin | None:
     """Explain the position of a motor that the agent has started. A motor may take a moment to turn round."""
     travel = part.reports.travel
     value = part.reports.value
-    habits = part.traits.habits
+    profile = part.traits.profile
     if travel is None or now >= travel.until or not is_number(value):
         return None
     if travel.nearest is None:
@@ -77,31 +77,31 @@ def _on_its_travel(part: PartState, now: float) -> Origin | None:
     if (value - travel.end) * (travel.nearest - travel.end) < 0:  # it has passed the end
         return None
     is_starting = not travel.has_moved and now < travel.begun + SETTLE_S
-    is_pausing = travel.has_moved and habits.is_close(travel.nearest, value)
+    is_pausing = travel.has_moved and profile.is_close(travel.nearest, value)
     if is_starting or is_pausing or is_closer(value, travel.nearest, travel.end):
         return Origin.PROGRESS
     has_opened = travel.is_announced and not travel.has_moved and travel.end > travel.nearest
-    return Origin.REVERSAL if habits.is_door and not has_opened else None  # a contact says "open" at once
+    return Origin.REVERSAL if profile.is_door and not has_opened else None  # a contact says "open" at once
 
 
 def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
     """Explain a report by the last write: any value soon after the write, and a closer number for much longer."""
     reports = part.reports
-    habits = part.traits.habits
+    profile = part.traits.profile
     elapsed_s = now - reports.expected_since
-    if part.delivery is not None and habits.is_close(part.delivery.overtakes, reports.value):
+    if part.delivery is not None and profile.is_close(part.delivery.overtakes, reports.value):
         return Origin.ANSWER
     if not (is_number(reports.value) and is_number(before) and is_number(reports.expected)):
-        return Origin.ANSWER if elapsed_s < max(SETTLE_S, habits.patience_s) else None
-    if is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, habits.asleep_s):
+        return Origin.ANSWER if elapsed_s < max(SETTLE_S, profile.timeout_s) else None
+    if is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, profile.asleep_s):
         return Origin.PROGRESS
     return Origin.ANSWER if elapsed_s < SETTLE_S or _is_being_searched(part, now) else None
 
 
 def _is_being_searched(part: PartState, now: float) -> bool:
     """Return True while a thermostat may answer the many telegrams of one write, even of a failed write."""
-    has_just_failed = part.error == "out_of_range" and now < part.tried_at + PATIENCE_S["setpoint"]
-    return part.traits.habits.is_temperature and (part.writing is not None or has_just_failed)
+    has_just_failed = part.error == "out_of_range" and now < part.tried_at + TIMEOUT_S["setpoint"]
+    return part.traits.profile.is_temperature and (part.writing is not None or has_just_failed)
 
 
 def _follows_another_part(part: PartState, now: float) -> bool:
@@ -114,12 +114,12 @@ def _follows_another_part(part: PartState, now: float) -> bool:
 
 def _fits(part: PartState, effect: ExpectedChange, before: Any) -> bool:
     value = part.reports.value
-    habits = part.traits.habits
-    if effect.value is None or habits.is_close(effect.value, value):
+    profile = part.traits.profile
+    if effect.value is None or profile.is_close(effect.value, value):
         return True
     if not (is_number(value) and is_number(before) and is_number(effect.value)):
         return False
-    return habits.has_motor or is_closer(value, before, effect.value)
+    return profile.has_motor or is_closer(value, before, effect.value)
 
 
 # -- expectations --------------------------------------------------------------------------------------------------
@@ -127,26 +127,26 @@ def _fits(part: PartState, effect: ExpectedChange, before: Any) -> bool:
 
 def expect(part: PartState, value: Any, cause: Attribution, now: float) -> None:
     """Note the reports that a write will cause, at its own part and at the others."""
-    habits = part.traits.habits
-    travel = _travel_to(part, value, now) if habits.has_motor or habits.kind == "move" else None
+    profile = part.traits.profile
+    travel = _travel_to(part, value, now) if profile.has_motor or profile.kind == "move" else None
     part.reports.on_write(value, travel, now)
     for other in part.others:
-        implied = habits.power(value) if other is part.main else None
-        until = now + habits.duration_s(value) + SETTLE_S
+        implied = profile.power(value) if other is part.main else None
+        until = now + profile.duration_s(value) + SETTLE_S
         other.reports.on_part_write(ExpectedChange(until, implied, cause._replace(via=part.traits.src)))
 
 
 def _travel_to(part: PartState, value: Any, now: float) -> Travel | None:
-    habits = part.traits.habits
-    is_move = part.traits.habits.kind == "move"
+    profile = part.traits.profile
+    is_move = part.traits.profile.kind == "move"
     end = (_CLOSED if value else _OPEN) if is_move else value
     if not is_number(end):
         return None
     start = _position_of(part.main if is_move else part, now)
-    if start is not None and habits.is_close(end, start):
+    if start is not None and profile.is_close(end, start):
         return None
-    is_followed = habits.patience_s > 0 and not is_move
-    return Travel(start, end, now, now + (habits.patience_s if is_followed else usual_s(start, end)), nearest=start)
+    is_followed = profile.timeout_s > 0 and not is_move
+    return Travel(start, end, now, now + (profile.timeout_s if is_followed else usual_s(start, end)), nearest=start)
 
 
 def _position_of(part: PartState | None, now: float) -> Any:
@@ -162,16 +162,16 @@ def _position_of(part: PartState | None, now: float) -> Any:
 
 def implied_by(write: SharedWrite, part: PartState) -> Any:
     """Return the value that a write to a group gives to a part of a member, or None for an unknown value."""
-    habits = write.traits.habits
+    profile = write.traits.profile
     value = write.delivery.value
-    if habits.name == part.traits.habits.name and not write.traits.rules.is_action:
+    if profile.name == part.traits.profile.name and not write.traits.rules.is_action:
         known = part.slots.own_value if part.reports.value is None else part.reports.value
         return value if known is None or is_number(known) == is_number(value) else None
-    return habits.power(value) if part is part.main and not write.traits.rules.is_action else None
+    return profile.power(value) if part is part.main and not write.traits.rules.is_action else None
 
 
 def effect_of(write: SharedWrite, implied: Any, now: float) -> ExpectedChange:
     """Return the effect that a write to a group has on a member's part, or the other way round."""
-    duration_s = write.traits.habits.duration_s(write.delivery.value)
+    duration_s = write.traits.profile.duration_s(write.delivery.value)
     cause = None if write.cause is None else write.cause._replace(via=write.traits.src)
     return ExpectedChange(now + duration_s + (SETTLE_S if implied is None else GROUP_S), implied, cause)

@@ -33,16 +33,16 @@ class CommandErrors:
 
     def report_failure(self, part: PartState, delivery: Delivery, result: Result) -> None:
         """Open the error for a value that the device has not taken, unless the device is known to be away."""
-        habits = part.traits.habits
+        profile = part.traits.profile
         if part.presence.away is not None:
             return
-        if habits.is_door:
+        if profile.is_door:
             self.report_stopped_door(part, result)
         elif delivery.cause is Cause.SAFETY and part.received.hold is not None:
             self.report_defiance(part, delivery.value)
         elif result.message == UNANSWERED.message:
             self.open(part, "no_answer", f"the device does not confirm {shown(delivery.value)}")
-        elif habits.has_motor and delivery.cause not in PROTECTIVE:  # a person may have stopped it
+        elif profile.has_motor and delivery.cause not in PROTECTIVE:  # a person may have stopped it
             self.open(part, STOPPED, result.message, Severity.WARNING)
         else:
             self.open(part, "read_back", result.message)

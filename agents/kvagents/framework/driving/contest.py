@@ -5,7 +5,7 @@ from __future__ import annotations
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
 from kvagents.framework.driving.parts import PartState
-from kvagents.framework.planning.habits import TILT
+from kvagents.framework.planning.profiles import TILT
 from kvnode.model.outcomes import unmarked
 
 
@@ -20,7 +20,7 @@ def contest(part: PartState, command: Command, sender: Sender) -> bool:
             return False
     for other in part.others:
         if (
-            other.traits.habits.name == TILT
+            other.traits.profile.name == TILT
             and other.received.newest
             and other.received.newest.is_in_step_with(command)
         ):
@@ -39,7 +39,7 @@ def _loses(part: PartState, command: Command, other: PartState, rival: Command) 
     if rival.dot == other.received.outdated or not part.contradicts(command.value, other, rival.value):
         return False
     if command.is_in_step_with(rival):
-        return bool(part.traits.habits.power(command.value))
+        return bool(part.traits.profile.power(command.value))
     is_catching_up = not (part.binding.is_caught_up and other.binding.is_caught_up)
     is_decided_by_time = rival.is_automatic or not part.received.wish  # between a wish and a person, the choice decides
     return is_catching_up and is_decided_by_time and command.written < rival.written
@@ -55,7 +55,7 @@ def _outdate(other: PartState, part: PartState, command: Command) -> None:
         if other.result(other.received.wish) is None:
             other.overrule(other.received.wish, _displaced_by(command))
     elif other.received.wish is None and other.received.newest is not None and not other.received.newest.is_automatic:
-        power = part.traits.habits.power(command.value)
+        power = part.traits.profile.power(command.value)
         if power is False or (power and other is other.main):
             other.received.outdate(other.received.newest)
 

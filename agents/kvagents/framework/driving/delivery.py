@@ -83,7 +83,7 @@ class Sender:
         is_unconfirmed = known is not None and known.outcome is Outcome.SENT
         if is_open or (is_unconfirmed and why is not None):
             part.overrule(delivery.command, why or "it was withdrawn before the device had answered")
-        if delivery.cause is Cause.COMMAND or part.traits.habits.needs_cause(delivery.value):
+        if delivery.cause is Cause.COMMAND or part.traits.profile.needs_cause(delivery.value):
             part.note_executed(delivery.command)  # or a restart would try it again
             if part.slots.request is delivery.target:
                 part.slots.withdraw()
@@ -128,7 +128,7 @@ class Sender:
             return math.inf
         command = delivery.command
         if command is not None and command is part.received.newest and part.result(command) is None:
-            return min(delivery.due, part.tried_at + part.traits.habits.answer_s)
+            return min(delivery.due, part.tried_at + part.traits.profile.answer_s)
         return delivery.due
 
     def check_timers(self, part: PartState) -> None:
@@ -194,7 +194,7 @@ class Sender:
     def accepted(self, part: PartState, delivery: Delivery, answer: Any) -> None:
         """Go on after :meth:`note_sent`, once the write has had its effect on who decides."""
         traits = part.traits
-        is_reached = part.has(delivery.value) if answer is None else traits.habits.is_close(delivery.value, answer)
+        is_reached = part.has(delivery.value) if answer is None else traits.profile.is_close(delivery.value, answer)
         if is_reached and not verdicts.may_yet_change(part, delivery, answer):
             part.reports.on_confirmed()
         if delivery is part.delivery:
@@ -225,7 +225,7 @@ class Sender:
 
     def _wait_for_answer(self, part: PartState, delivery: Delivery) -> None:
         """Judge a write when its time is up. Until then, give its command an interim outcome."""
-        answer_s = part.traits.habits.answer_s
+        answer_s = part.traits.profile.answer_s
         if self.now >= delivery.due:
             if not delivery.has_reported and not part.has(delivery.value):
                 part.reports.on_timeout()

@@ -34,7 +34,7 @@ from kvagents.framework.driving.part.presence import Reach
 from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.driving.verdicts import DONE, UNANSWERED
-from kvagents.framework.planning.habits import TILT
+from kvagents.framework.planning.profiles import TILT
 from kvnode.model.causes import UNKNOWN
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome
 
@@ -42,14 +42,14 @@ from kvnode.model.outcomes import ON_ITS_WAY, Outcome
 def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, is_cached: bool = False) -> None:
     """Take a value that the device reports, or that a broker has cached. Changes up to `delta` are noise."""
     reports = part.reports
-    habits = part.traits.habits
+    profile = part.traits.profile
     if part.traits.rules.is_action:
         return
     if part.presence.elsewhere is not None and _was_read_elsewhere(device, part, value):
         return
     before = reports.value
     is_first = part.presence.on_report()
-    is_expected = habits.is_close(reports.expected, value)
+    is_expected = profile.is_close(reports.expected, value)
     has_changed = reports.on_reading(value, delta, is_expected=is_expected)
     for written in device.parts.values():
         is_its_effect = has_changed and (is_expected or written is not part)
@@ -57,7 +57,7 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
             manual.choose_by_command(device, written, written.writing)  # a rule may react to the reading
     if is_expected:
         attribution.note_expected(device, part, value, has_changed=has_changed)
-        reports.on_arrival(device.now, habits.patience_s)
+        reports.on_arrival(device.now, profile.timeout_s)
     elif has_changed and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
         attribution.note_origin(device, part, origin, is_first=is_first)
@@ -67,12 +67,12 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
     if not is_cached:
         part.presence.end_blackout()
     for other in part.others:
-        if habits.kind == "cover" and other.traits.habits.kind == "move":
+        if profile.kind == "cover" and other.traits.profile.kind == "move":
             other.reports.on_position(part.has)
     if part.presence.reads_until < math.inf:
         reconcile.end_first_reading(device, part)
     for affected in device.parts.values():
-        if affected is part or (part is part.main and affected.reports.on_main_reading(affected.traits.habits)):
+        if affected is part or (part is part.main and affected.reports.on_main_reading(affected.traits.profile)):
             _confirm(device, affected)
     if device.safety.ruling is not None and (is_first or has_changed):
         device.safety.correct(part, before)
@@ -81,7 +81,7 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
 def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> bool:
     """Handle a first reading that the record of another instance explains. Returns False for any other."""
     other = part.presence.take_elsewhere()
-    if other is None or value == part.reports.value or not part.traits.habits.is_close(other.found, value):
+    if other is None or value == part.reports.value or not part.traits.profile.is_close(other.found, value):
         return False
     reported_elsewhere(device, part, value)
     attribution.merge(part, other)
@@ -110,7 +110,7 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
     if origin in (Origin.ANSWER, Origin.PROGRESS, Origin.REVERSAL):
         return
     if origin is Origin.GROUP:
-        reports.on_group_reading(traits.habits)
+        reports.on_group_reading(traits.profile)
     if origin is Origin.GROUP and part.delivery is not None and part.delivery.attempts:
         return  # it is being put back, or has been given a newer value
     reports.on_foreign_change()
@@ -201,7 +201,7 @@ def _end_retries(device: DeviceState) -> None:
         delivery = part.delivery
         if delivery is None or part.slots.has_standing_request:
             continue
-        has_waited = delivery.keeps_on or part.traits.habits.name == TILT  # so it is older than this change
+        has_waited = delivery.keeps_on or part.traits.profile.name == TILT  # so it is older than this change
         if delivery.attempts or has_waited:
             device.sender.give_up(part, wishes.AT_THE_DEVICE)
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.declare import sources_of
-from kvagents.framework.planning.habits import MAY_OPEN, opens_a_way
+from kvagents.framework.planning.profiles import MAY_OPEN, opens_a_way
 from kvagents.framework.tree.follower import Hear
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate

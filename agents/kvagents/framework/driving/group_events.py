@@ -37,16 +37,16 @@ def sent_to_members(device: DeviceState, part: PartState, result: Result) -> Non
 
 def sent_for_group(device: DeviceState, part: PartState, value: Any) -> None:
     """Await a member's answer to a value sent in the group's place, so that a lost message is sent again."""
-    habits = part.traits.habits
-    is_single = part.traits.rules.is_action or habits.sends_once or habits.needs_cause(value)
+    profile = part.traits.profile
+    is_single = part.traits.rules.is_action or profile.sends_once or profile.needs_cause(value)
     is_busy = part.delivery is not None or part.writing is not None or part.slots.is_locked
-    will_answer = habits.patience_s > 0 and part.presence.away is None
+    will_answer = profile.timeout_s > 0 and part.presence.away is None
     if is_single or is_busy or not will_answer or part.has(value):
         return
     if part.slots.request is None:
         part.slots.keep(value)
     request = part.slots.request
-    if request is None or part.slots.desired() is not request or not habits.is_close(value, request.value):
+    if request is None or part.slots.desired() is not request or not profile.is_close(value, request.value):
         return
     expires = device.now + part.traits.rules.command_age_s
     delivery = Delivery(request, value, Cause.RESTORE, expires=expires)
@@ -110,7 +110,7 @@ def _accept_agreeing(device: DeviceState, write: SharedWrite, *, is_choice: bool
 
 def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
     """Expect a write to a member to change the state of the group, and do not undo the change."""
-    power = write.traits.habits.power(write.delivery.value)
+    power = write.traits.profile.power(write.delivery.value)
     for part in device.parts.values():
         effect = classification.effect_of(write, power if part is part.main else None, device.now)
         part.reports.on_part_write(effect, stops_motor=False)

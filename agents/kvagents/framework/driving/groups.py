@@ -11,26 +11,26 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import PartState, SharedWrite
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.driving.verdicts import UNANSWERED
-from kvagents.framework.planning.habits import MAIN, STOP
+from kvagents.framework.planning.profiles import MAIN, STOP
 
 
 def is_against(write: SharedWrite, part: PartState) -> bool:
     """Return True if a write to a group, or to one of its members, undoes the value that a part is to have."""
     target = part.slots.desired()
-    habits = part.traits.habits
+    profile = part.traits.profile
     if target is None or part.traits.rules.is_action:
         return False
     if write.traits.rules.is_action:
         return part is part.main
     implied = classification.implied_by(write, part)
     if implied is None:
-        return {write.traits.habits.power(write.delivery.value), habits.power(target.value)} == {True, False}
-    return not habits.is_close(implied, part.reports.value if target.value is None else target.value)
+        return {write.traits.profile.power(write.delivery.value), profile.power(target.value)} == {True, False}
+    return not profile.is_close(implied, part.reports.value if target.value is None else target.value)
 
 
 def overrides_holds(write: SharedWrite) -> bool:
     """Return True for a write to a group that outranks the hand holds of the members, or that only stops motors."""
-    return write.delivery.cause is Cause.SAFETY or write.traits.habits.name == STOP
+    return write.delivery.cause is Cause.SAFETY or write.traits.profile.name == STOP
 
 
 def for_member(writes: Iterable[SharedWrite], parts: Collection[PartState]) -> dict[PartState, Any] | None:
@@ -38,19 +38,19 @@ def for_member(writes: Iterable[SharedWrite], parts: Collection[PartState]) -> d
 
     Return None if only the group's own address can have the effect, as for a scene.
     """
-    by_name = {part.traits.habits.name: part for part in parts}
+    by_name = {part.traits.profile.name: part for part in parts}
     values = {}
     for write in writes:
-        habits = write.traits.habits
+        profile = write.traits.profile
         value = write.delivery.value
-        part = by_name.get(habits.name)
-        if habits.name == MAIN and (part is None or _is_scene(write, part)):
+        part = by_name.get(profile.name)
+        if profile.name == MAIN and (part is None or _is_scene(write, part)):
             return None
         if part is not None:
             values[part] = value
-        elif habits.surely_switches and MAIN in by_name:
-            values[by_name[MAIN]] = habits.power(value)
-        elif habits.kind == "move":
+        elif profile.surely_switches and MAIN in by_name:
+            values[by_name[MAIN]] = profile.power(value)
+        elif profile.kind == "move":
             return None
     return values
 
@@ -59,7 +59,7 @@ def _is_scene(write: SharedWrite, main: PartState) -> bool:
     """Return True if the value of a group means something else to a member, or nothing."""
     if isinstance(write.delivery.value, bool):
         return write.traits.rules.is_action or classification.implied_by(write, main) is None
-    return write.traits.rules.is_action or write.traits.habits.kind != main.traits.habits.kind
+    return write.traits.rules.is_action or write.traits.profile.kind != main.traits.profile.kind
 
 
 def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> None:

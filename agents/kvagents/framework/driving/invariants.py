@@ -12,8 +12,8 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.presence import FirstReading, Reach
 from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause
-from kvagents.framework.planning.habits import STOP
 from kvagents.framework.planning.output_rules import NOTHING
+from kvagents.framework.planning.profiles import STOP
 
 
 def check_device(device: DeviceState) -> list[str]:
@@ -35,14 +35,14 @@ def _of_presence(part: PartState) -> Iterator[tuple[str, object]]:
     if is_awaited:
         yield "only a running binding awaits a reading", part.binding.is_running
     if part.reports.travel is not None:
-        yield "only a motor travels", part.traits.habits.has_motor or part.traits.habits.kind == "move"
+        yield "only a motor travels", part.traits.profile.has_motor or part.traits.profile.kind == "move"
         yield "one part of a device travels at a time", not any(other.reports.travel for other in part.others)
 
 
 def _of_slots(device: DeviceState, part: PartState) -> Iterator[tuple[str, object]]:
     slots = part.slots
     target = slots.desired()
-    must_be_locked = device.safety.ruling is not None and part.traits.habits.name != STOP
+    must_be_locked = device.safety.ruling is not None and part.traits.profile.name != STOP
     yield "a safety hold locks all parts but stop", slots.is_locked == must_be_locked
     yield "no target is due after an event", target is None or not target.is_due
     yield "the record is saved after each event", part.records.saved == part.records.current

@@ -20,7 +20,7 @@ from kvagents.framework.driving.parts import PartState, Traits, Write
 from kvagents.framework.driving.records import recalled_part
 from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
-from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.profiles import MAIN
 from kvnode.core.path import Path
 from kvnode.model.causes import Reason
 from kvnode.model.holds import DEVICE, Decision
@@ -85,7 +85,7 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
 
 def _link_parts(device: DeviceState) -> None:
     parts = device.parts.values()
-    main = next((part for part in parts if part.traits.habits.name == MAIN), None)
+    main = next((part for part in parts if part.traits.profile.name == MAIN), None)
     for part in parts:
         part.main = main
         part.others = [other for other in parts if other.traits.src != part.traits.src]
@@ -94,7 +94,7 @@ def _link_parts(device: DeviceState) -> None:
 
 def describe(_: DeviceState, part: PartState, *, opens_a_way: bool) -> None:
     """Note that a part has turned out to move a door, or not to."""
-    part.traits = replace(part.traits, habits=replace(part.traits.habits, opens_a_way=opens_a_way))
+    part.traits = replace(part.traits, profile=replace(part.traits.profile, opens_a_way=opens_a_way))
 
 
 def caught_up(device: DeviceState, part: PartState) -> None:
@@ -146,7 +146,7 @@ def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
     """Open the error of a stopped door again, unless someone has moved the door since."""
     last = part.records.current.last
     choice = device.choices.current
-    if last is None or not part.traits.habits.is_door:
+    if last is None or not part.traits.profile.is_door:
         return
     is_stopped = last.result.outcome is Outcome.FAILED and last.result.took is not None
     if is_stopped and choice.by != DEVICE:

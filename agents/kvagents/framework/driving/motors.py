@@ -8,7 +8,7 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.verdicts import Step, Verdict
 from kvagents.framework.errors import shown
-from kvagents.framework.planning.habits import difference
+from kvagents.framework.planning.profiles import difference
 from kvnode.model.outcomes import Outcome, Result
 
 
@@ -23,7 +23,7 @@ def progressed(device: DeviceState, part: PartState) -> None:
         device.sender.resume(part, last)
         last.await_report(last.due)
     if part.delivery is not None and part.delivery.phase is Phase.AWAITED:
-        part.delivery.await_report(max(part.delivery.due, device.now + part.traits.habits.patience_s))
+        part.delivery.await_report(max(part.delivery.due, device.now + part.traits.profile.timeout_s))
 
 
 def turned_back(device: DeviceState, part: PartState) -> None:

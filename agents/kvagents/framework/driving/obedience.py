@@ -20,7 +20,7 @@ from kvagents.framework.driving.pending_writes import OBEY_S, PendingWrites, rea
 from kvagents.framework.driving.target import PROTECTIVE
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import STOP
+from kvagents.framework.planning.profiles import STOP
 from kvagents.framework.supervision.connection import Lost
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.wakeup import Wakeup
@@ -79,7 +79,7 @@ class Obedience:
         is_known = any(self._is_same(known, value) for known in (self._pending.reading, *pending))
         self._pending.note_reading(value, now)
         is_catching_up = self._overtakes and bool(pending)
-        if is_catching_up and is_known and not self._part.traits.habits.has_motor:
+        if is_catching_up and is_known and not self._part.traits.profile.has_motor:
             self._part.reports.on_overtaken(self._written_at)
 
     async def wait(self, answer: Any, read: Read, write_again: Read) -> Any:
@@ -135,11 +135,11 @@ class Obedience:
         for other in part.others:
             if other.delivery is None or other.delivery.attempts:
                 continue
-            if other.delivery.cause in PROTECTIVE or other.traits.habits.name == STOP:
+            if other.delivery.cause in PROTECTIVE or other.traits.profile.name == STOP:
                 return True
         return False
 
     def _is_same(self, value: Any, reading: Any) -> bool:
         if isinstance(reading, float) and is_number(value) and math.isclose(value, reading, rel_tol=SINGLE_PRECISION):
             return True
-        return self._part.traits.habits.is_close(value, reading)
+        return self._part.traits.profile.is_close(value, reading)

@@ -8,7 +8,7 @@ from kvagents.framework.driving import power_cuts, slats
 from kvagents.framework.driving.part.binding import BindingPhase
 from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
 from kvagents.framework.driving.target import PROTECTIVE
-from kvagents.framework.planning.habits import STOP, TILT
+from kvagents.framework.planning.profiles import STOP, TILT
 
 
 def may_write_at(part: PartState, delivery: Delivery) -> float:
@@ -17,7 +17,7 @@ def may_write_at(part: PartState, delivery: Delivery) -> float:
     Parts are written one at a time, the main one first. A new binding first reads and listens.
     """
     at = max(delivery.due, part.tried_at + part.traits.cooldown_s)
-    name = part.traits.habits.name
+    name = part.traits.profile.name
     for other in part.others:
         if other.writing is not None:
             return math.inf

@@ -71,7 +71,7 @@ def adopt_last_value(device: DeviceState, part: PartState, other: Decision) -> N
     """Take the value that the device had before a safety hold which only the other side has seen begin."""
     own_since = device.choices.current.since
     has_decided_later = own_since is not None and (other.since is None or own_since > other.since)
-    is_unmoved = part.traits.habits.is_close(other.found, part.reports.value)
+    is_unmoved = part.traits.profile.is_close(other.found, part.reports.value)
     has_own_value = has_decided_later or part.slots.has_standing_request
     if other.goal is not None and is_unmoved and not has_own_value:
         request_slot.leave_at(part, other.goal)
@@ -82,12 +82,12 @@ def _may_have_been_received(part: PartState, record: Record) -> bool:
 
     A broker takes a command even while the device is cut off.
     """
-    habits = part.traits.habits
+    profile = part.traits.profile
     decision = record.decision
-    if decision is None or not habits.patience_s:
+    if decision is None or not profile.timeout_s:
         return True
-    if habits.sends_once or habits.needs_cause(decision.sent):
+    if profile.sends_once or profile.needs_cause(decision.sent):
         return True
     if record.last is None or record.last.dot != record.dot:
-        return habits.is_close(decision.sent, decision.found)
+        return profile.is_close(decision.sent, decision.found)
     return record.last.result.outcome is not Outcome.SENT

@@ -24,8 +24,8 @@ from kvagents.framework.driving.followed_trial import FollowedTrial
 from kvagents.framework.driving.last_commands import LastCommands
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.planning.attributes import Input, Output
-from kvagents.framework.planning.habits import MAIN, place_of
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
+from kvagents.framework.planning.profiles import MAIN, place_of
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.declarations import is_below_any
 from kvagents.framework.tree.volatile import Volatile

@@ -24,8 +24,8 @@ from kvagents.framework.driving.part.repeat_timer import RepeatTimer
 from kvagents.framework.driving.part.reports import Reports
 from kvagents.framework.driving.part.watchdog import Watchdog
 from kvagents.framework.driving.target import Cause, Slots, Target
-from kvagents.framework.planning.habits import Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
+from kvagents.framework.planning.profiles import Profile
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 from kvnode.model.causes import Attribution
@@ -39,7 +39,7 @@ class Traits:
 
     src: Path
     rules: OutputRules
-    habits: Habits
+    profile: Profile
     turn: Path | None = None
     is_read: bool = False
     tells_absence: bool = False
@@ -60,18 +60,18 @@ class Traits:
 
     def must_not_repeat(self, value: Any) -> bool:
         """Return True if a second write of this value could do harm, as for an action or a door."""
-        return self.rules.is_action or self.habits.moves_once(value)
+        return self.rules.is_action or self.profile.moves_once(value)
 
     def is_ageless(self, value: Any) -> bool:
         """Return True if a command with this value never gets too old."""
         rules = self.rules
         is_due_anyway = rules.renew_within_s is not None and value == rules.fail_safe
-        return (rules.restore or is_due_anyway) and not self.habits.needs_cause(value)
+        return (rules.restore or is_due_anyway) and not self.profile.needs_cause(value)
 
     @property
     def is_restored(self) -> bool:
         """True if even an ordinary command applies again when the device returns. A door keeps its position."""
-        return (self.resumes or self.rules.restore) and not self.habits.is_door
+        return (self.resumes or self.rules.restore) and not self.profile.is_door
 
     @property
     def is_set_at_start(self) -> bool:
@@ -227,7 +227,7 @@ class PartState:
     @property
     def is_left_on(self) -> bool:
         """True if the relay of a door reports "on" without a request."""
-        return self.traits.habits.opens_a_way and self.reports.value is True and not self.slots.own_value
+        return self.traits.profile.opens_a_way and self.reports.value is True and not self.slots.own_value
 
     @property
     def needs_restoring(self) -> bool:
@@ -289,17 +289,17 @@ class PartState:
 
     def has(self, value: Any) -> bool:
         """Return True if the device reports this value. A lamp that is off has no brightness."""
-        habits = self.traits.habits
-        if self.main is not None and self.main.reports.value is False and habits.surely_switches:
-            return habits.power(value) is False
-        return habits.is_close(value, self.reports.value)
+        profile = self.traits.profile
+        if self.main is not None and self.main.reports.value is False and profile.surely_switches:
+            return profile.power(value) is False
+        return profile.is_close(value, self.reports.value)
 
     def is_door_sent_away_from(self, position: Any, now: float) -> bool:
         """Return True for a door that has just been sent elsewhere. A door with one contact reads open until shut."""
-        habits = self.traits.habits
-        if not habits.is_door or self.applied is None:
+        profile = self.traits.profile
+        if not profile.is_door or self.applied is None:
             return False
-        is_recent = now < self.tried_at + habits.patience_s
+        is_recent = now < self.tried_at + profile.timeout_s
         return is_recent and self.applied.value != position
 
     def contradicts(self, value: Any, other: PartState, its_value: Any) -> bool:
@@ -308,7 +308,7 @@ class PartState:
             return False
         if self.traits.rules.is_action and not other.traits.rules.is_action:
             return True
-        return {self.traits.habits.power(value), other.traits.habits.power(its_value)} == {True, False}
+        return {self.traits.profile.power(value), other.traits.profile.power(its_value)} == {True, False}
 
 
 class Rollback(NamedTuple):

@@ -17,7 +17,7 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
-from kvagents.framework.planning.habits import TILT
+from kvagents.framework.planning.profiles import TILT
 from kvnode.model.causes import Reason
 
 
@@ -44,7 +44,7 @@ def pursue_targets(device: DeviceState) -> None:
         has_lost_value = part.losses.reason is not None and device.safety.ruling is None
         if has_lost_value and part.binding.is_caught_up and target is not None:
             _deliver_again(device, part, target)
-        if part.delivery is not None and part.traits.habits.name == TILT:
+        if part.delivery is not None and part.traits.profile.name == TILT:
             slats.postpone_tilt(part, part.delivery, device.now)
 
 
@@ -57,7 +57,7 @@ def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None
         part.watchdog.abandon()
         device.sender.begin(part, Delivery(target, target.value, Cause.FAIL_SAFE))
         return
-    if target.value is None or part.traits.habits.needs_cause(target.value):
+    if target.value is None or part.traits.profile.needs_cause(target.value):
         return
     main = part.main
     would_switch_on = main is not None and part.contradicts(target.value, main, main.slots.own_value)
@@ -85,7 +85,7 @@ def restore(device: DeviceState, *, was_away: bool) -> bool:
         slots = part.slots
         if slots.fail_safe is not None or traits.rules.is_action:
             continue
-        if traits.habits.needs_cause(slots.own_value):
+        if traits.profile.needs_cause(slots.own_value):
             continue
         if was_away and traits.is_read and part.has_delivered_step:
             continue  # its report will show whether it has lost that

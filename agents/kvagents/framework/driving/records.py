@@ -96,4 +96,4 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
 
 def _waits_to_move_door(part: PartState) -> bool:
     """A door is never retried, so its delivery is due only as long as no write can have reached the door."""
-    return part.traits.habits.is_door and part.delivery is not None and part.delivery.phase is Phase.DUE
+    return part.traits.profile.is_door and part.delivery is not None and part.delivery.phase is Phase.DUE

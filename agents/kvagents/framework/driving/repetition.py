@@ -37,7 +37,7 @@ def resume_repeat(device: DeviceState, part: PartState) -> None:
     """Go on with the value that the earlier run was repeating, unless something else decides the output now."""
     rules = part.traits.rules
     slots = part.slots
-    if rules.repeat_s is None or rules.renew_within_s is not None or part.traits.habits.opens_a_way:
+    if rules.repeat_s is None or rules.renew_within_s is not None or part.traits.profile.opens_a_way:
         return
     if slots.safety is not None and part.delivery is None:
         device.safety.insist(part, slots.safety)

@@ -26,7 +26,7 @@ def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
     """Put a wish or a hand hold in force. The request is also due if the device was given another value last."""
     part.watchdog.on_standing_request()
     may_join_delivery = not target.is_due and not part.slots.is_locked
-    if not part.traits.habits.needs_cause(target.value):
+    if not part.traits.profile.needs_cause(target.value):
         if part.delivery is not None or part.reports.sent != target.value:
             target.make_due()
     elif may_join_delivery and part.delivery and part.delivery.value == target.value:
@@ -81,8 +81,8 @@ def keep_reported_value(part: PartState) -> None:
 def set_last_value(part: PartState, value: Any) -> None:
     """Set the value to go back to. A brightness also sets that of the lamp's switch."""
     part.slots.remember(value)
-    if part.main is not None and part.traits.habits.surely_switches:
-        part.main.slots.remember(part.traits.habits.power(value))
+    if part.main is not None and part.traits.profile.surely_switches:
+        part.main.slots.remember(part.traits.profile.power(value))
 
 
 def replace_own_value(part: PartState, value: Any) -> None:

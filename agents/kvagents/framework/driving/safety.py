@@ -13,7 +13,7 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import STOP
+from kvagents.framework.planning.profiles import STOP
 from kvnode.core.path import Path
 from kvnode.data.system.backoff import backoff_s
 from kvnode.model.holds import Decision, SafetyHold
@@ -46,7 +46,7 @@ class Safety:
         for part in self._parts.values():
             slots = part.slots
             hold = self._held.get(part)
-            slots.is_locked = ruling is not None and part.traits.habits.name != STOP
+            slots.is_locked = ruling is not None and part.traits.profile.name != STOP
             if slots.is_locked and part.delivery is not None and part.delivery.cause is not Cause.SAFETY:
                 self._set_aside(part, part.delivery)
             if hold != (slots.safety and slots.safety.hold):
@@ -58,15 +58,15 @@ class Safety:
 
     def agrees(self, part: PartState, value: Any) -> bool:
         """Return True if a value asks for what the holds demand anyway. The pulse of a gate's relay never does."""
-        habits = part.traits.habits
-        if habits.kind == "move" and part.main is not part and part.main in self._held:
+        profile = part.traits.profile
+        if profile.kind == "move" and part.main is not part and part.main in self._held:
             return isinstance(value, bool) and self._held[part.main].value == (CLOSED if value else OPEN)
-        if part.traits.rules.is_action or (habits.moves_once(value) and not habits.is_door):
+        if part.traits.rules.is_action or (profile.moves_once(value) and not profile.is_door):
             return False
         if part in self._held:
-            return habits.is_close(self._held[part].value, value)
-        power = habits.power(value)
-        is_only_power = part is part.main or (habits.surely_switches and power is False)
+            return profile.is_close(self._held[part].value, value)
+        power = profile.power(value)
+        is_only_power = part is part.main or (profile.surely_switches and power is False)
         if power is None or not is_only_power:
             return False
         return any(_power_of(other, hold.value) is power for other, hold in self._held.items())
@@ -107,26 +107,26 @@ class Safety:
     def turn_back(self) -> None:
         """Send a held blind its position again after a key press. A blind may not report while moving."""
         for part in self._parts.values():
-            habits = part.traits.habits
-            if part.slots.safety is not None and habits.kind == "cover" and not habits.opens_a_way:
+            profile = part.traits.profile
+            if part.slots.safety is not None and profile.kind == "cover" and not profile.opens_a_way:
                 self.insist(part, part.slots.safety)
 
     def correct(self, moved: PartState, before: Any) -> None:
         """Undo changes against a safety hold. A door is brought back only after arriving, and a door's relay never."""
         for part in self._parts.values():
             target = part.slots.safety
-            habits = part.traits.habits
+            profile = part.traits.profile
             if target is None or part.reports.value is None:
                 continue
             if part.has(target.value):
-                if habits.opens_a_way:
+                if profile.opens_a_way:
                     self._errors.close(part)
-            elif part.outages.awaits_hosts and habits.needs_cause(target.value):
+            elif part.outages.awaits_hosts and profile.needs_cause(target.value):
                 self._errors.report_defiance(part, target.value)  # the other host may have seen the hold end
-            elif not habits.moves_once(target.value):
+            elif not profile.moves_once(target.value):
                 self.insist(part, target)
-            elif part is moved and part.delivery is None and habits.is_close(target.value, before):
-                if habits.is_door:
+            elif part is moved and part.delivery is None and profile.is_close(target.value, before):
+                if profile.is_door:
                     target.make_due()
                 else:
                     self._errors.report_defiance(part, target.value)
@@ -136,12 +136,12 @@ class Safety:
     def report_unmoved_door(self, part: PartState) -> None:
         """Open an error for a door that defies an earlier run's hold, if this run will not move the door."""
         target = part.slots.safety
-        habits = part.traits.habits
+        profile = part.traits.profile
         position = part.reports.value
-        if target is None or not habits.is_door or part.presence.is_unread:
+        if target is None or not profile.is_door or part.presence.is_unread:
             return
         is_pursued = target.is_due or part.delivery is not None or part.applied is not None
-        is_near = is_number(position) and is_number(target.value) and habits.is_near(target.value, position)
+        is_near = is_number(position) and is_number(target.value) and profile.is_near(target.value, position)
         if is_near or part.has(target.value):
             self._errors.close(part, only="safety")
         elif not is_pursued and part.error is None:
@@ -151,7 +151,7 @@ class Safety:
 def _ruling_part(parts: dict[Path, PartState]) -> PartState | None:
     """Return the part whose safety hold has the highest rank. Within one rule, off wins."""
     ranks = {
-        part: (-hold.rank, hold.holder, bool(part.traits.habits.power(hold.value)))
+        part: (-hold.rank, hold.holder, bool(part.traits.profile.power(hold.value)))
         for part in parts.values()
         if (hold := part.received.hold) is not None
     }
@@ -167,14 +167,14 @@ def _must_wait(part: PartState, ruler: PartState) -> bool:
 
 def _power_of(part: PartState, value: Any) -> bool | None:
     """Return True if a value at this part surely switches its device on, False if off, and None otherwise."""
-    habits = part.traits.habits
-    return habits.power(value) if part is part.main or habits.surely_switches else None
+    profile = part.traits.profile
+    return profile.power(value) if part is part.main or profile.surely_switches else None
 
 
 def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
     """Put a safety hold in force."""
     part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=_is_due(part, hold), hold=hold)
-    switch = part.main if part.traits.habits.power(hold.value) is not None else None
+    switch = part.main if part.traits.profile.power(hold.value) is not None else None
     for changed in (part, switch):
         if changed is not None and changed.losses.reason is None:
             restore_after_hold(changed)
@@ -183,12 +183,12 @@ def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
 def _is_due(part: PartState, hold: SafetyHold) -> bool:
     """Return False if an earlier run has moved a door for this hold, or if its cause may be too old to move one."""
     earlier = part.records.current.decision
-    habits = part.traits.habits
+    profile = part.traits.profile
     if earlier is None or earlier.safety != hold.holder or part.binding.was_ever_caught_up:
         return True
-    if part.outages.awaits_hosts and habits.needs_cause(hold.value):
+    if part.outages.awaits_hosts and profile.needs_cause(hold.value):
         return False
-    if habits.is_door:
+    if profile.is_door:
         would_open_after_blackout = part.outages.was_down and hold.value != CLOSED
         return earlier.safety_due and not would_open_after_blackout
     return True
@@ -213,6 +213,6 @@ def value_after_hold(part: PartState, ruling: SafetyHold, choice: Decision) -> A
     wish = part.received.valid_wish
     if wish is not None and choice.admits(wish.mark.after):
         value = wish.value
-    if value is None or part.traits.habits.needs_cause(value):
+    if value is None or part.traits.profile.needs_cause(value):
         return None if part.slots.safety is None else part.slots.safety.value
     return value

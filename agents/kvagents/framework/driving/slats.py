@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState, Phase
-from kvagents.framework.planning.habits import TILT
+from kvagents.framework.planning.profiles import TILT
 from kvnode.model.outcomes import ON_ITS_WAY
 
 
@@ -18,7 +18,7 @@ def may_tilt_at(tilt: PartState) -> float:
 
 def is_interrupted(tilt: PartState, last: Delivery, now: float) -> bool:
     """Return True if a travel that begins now undoes the last tilt, as when two wishes return after a hold."""
-    if tilt.traits.habits.name != TILT or now >= tilt.tried_at + SETTLE_S:
+    if tilt.traits.profile.name != TILT or now >= tilt.tried_at + SETTLE_S:
         return False
     return last.target is tilt.slots.desired() and tilt.delivery in (None, last)
 
@@ -39,4 +39,4 @@ def _travel_ends(tilt: PartState) -> float:
 
 def _is_about_to_travel(part: PartState) -> bool:
     is_due = part.delivery is not None and not part.delivery.attempts
-    return is_due and part.binding.is_running and part.traits.habits.kind in ("cover", "move")
+    return is_due and part.binding.is_running and part.traits.profile.kind in ("cover", "move")

@@ -1,4 +1,4 @@
-"""Judges an attempt by the habits of its device, and names the next step of the delivery. Changes nothing. Pure.
+"""Judges an attempt by the profile of its device, and names the next step of the delivery. Changes nothing. Pure.
 
 A relay either has the value or is set again. The other devices differ like this:
 
@@ -17,8 +17,8 @@ from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import TRAVEL_S, difference, is_rounded_or_limited
 from kvagents.framework.planning.output_rules import NOTHING
+from kvagents.framework.planning.profiles import TRAVEL_S, difference, is_rounded_or_limited
 from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvnode.model.outcomes import Outcome, Result
 
@@ -68,11 +68,11 @@ def of_write(part: PartState, delivery: Delivery, answer: Any, *, is_reached: bo
     """Judge a write that has just gone out. `answer` is the read-back, or None."""
     if answer is not None and not is_reached and _was_overruled(part, delivery):
         return Verdict(Step.NONE)  # the read-back is a person's doing
-    if part.traits.rules.is_action or (answer is None and not _patience_s(part, delivery)):
+    if part.traits.rules.is_action or (answer is None and not _timeout_s(part, delivery)):
         return Verdict(Step.FINISH, SENT)
     if is_reached and (answer is not None or delivery.has_reported):
         return Verdict(Step.FINISH, DONE)
-    if answer is None or part.traits.habits.is_door:
+    if answer is None or part.traits.profile.is_door:
         return Verdict(Step.AWAIT)
     result = difference(delivery.value, answer)
     is_final = result.outcome is Outcome.ADJUSTED or delivery.cause is Cause.COMMAND
@@ -81,18 +81,18 @@ def of_write(part: PartState, delivery: Delivery, answer: Any, *, is_reached: bo
 
 def of_wait(part: PartState, delivery: Delivery, now: float) -> Verdict:
     """Judge a write by the reports since. Many devices report only changes, and some report at any time."""
-    habits = part.traits.habits
+    profile = part.traits.profile
     reported = part.reports.value
     if part.has(delivery.value) and (delivery.overtakes is NOTHING or delivery.attempts > 1):
         return Verdict(Step.FINISH, UNANSWERED if part.reports.is_silent else DONE)
-    if not delivery.has_reported or habits.is_close(delivery.value, reported):
+    if not delivery.has_reported or profile.is_close(delivery.value, reported):
         return _of_miss(part, delivery, UNANSWERED, is_final=False)
     result = difference(delivery.value, reported)
     has_moved = reported not in (delivery.before, delivery.overtakes) and delivery.before != delivery.value
     if result.outcome is not Outcome.ADJUSTED:
         return _of_miss(part, delivery, result, is_final=has_moved and delivery.before is not None)
     # The old number may be a limit, or the write was lost.
-    is_awake = now >= delivery.begun + habits.asleep_s
+    is_awake = now >= delivery.begun + profile.asleep_s
     has_left_value = delivery.before == delivery.value and reported != delivery.overtakes
     is_at_limit = delivery.attempts > 2 and (is_awake or has_left_value)
     return _of_miss(part, delivery, result, is_final=has_moved or is_at_limit)
@@ -100,14 +100,14 @@ def of_wait(part: PartState, delivery: Delivery, now: float) -> Verdict:
 
 def of_refusal(part: PartState, delivery: Delivery, error: Failed, now: float) -> Refusal:
     """Judge a write that the bus has refused."""
-    habits = part.traits.habits
-    is_unsent = habits.is_door and error.code in NOT_SENT
+    profile = part.traits.profile
+    is_unsent = profile.is_door and error.code in NOT_SENT
     is_excused = is_unsent and _is_unsent_door_excused(part, delivery, now)
     is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
     return Refusal(
         result=Result(Outcome.FAILED, error.message, is_unsent=is_unsent),
         needs_error=part.presence.away is None and not is_excused,
-        may_have_acted=habits.moves_once(delivery.value) and error.code not in NOT_SENT,
+        may_have_acted=profile.moves_once(delivery.value) and error.code not in NOT_SENT,
         is_final=is_overtaken or error.code in BAD_VALUES or fails_for_good(part, delivery),
         is_unreached=error.code in _UNREACHED,
     )
@@ -115,10 +115,10 @@ def of_refusal(part: PartState, delivery: Delivery, error: Failed, now: float) -
 
 def _of_miss(part: PartState, delivery: Delivery, result: Result, *, is_final: bool) -> Verdict:
     """Judge a device that does not have the value: accept the difference, or send the value again."""
-    habits = part.traits.habits
-    if habits.moves_once(delivery.value):
+    profile = part.traits.profile
+    if profile.moves_once(delivery.value):
         return _of_door(part, _as_final(part, delivery, result))
-    if (is_final or habits.sends_once) and delivery.cause not in PROTECTIVE:
+    if (is_final or profile.sends_once) and delivery.cause not in PROTECTIVE:
         return Verdict(Step.FINISH, _as_final(part, delivery, result))
     return Verdict(Step.RETRY, result)
 
@@ -133,20 +133,20 @@ def _was_overruled(part: PartState, delivery: Delivery) -> bool:
 
 def wait_s(part: PartState, delivery: Delivery) -> float:
     """Return for how long a report is awaited."""
-    return _patience_s(part, delivery) or TRAVEL_S
+    return _timeout_s(part, delivery) or TRAVEL_S
 
 
-def _patience_s(part: PartState, delivery: Delivery) -> float:
-    habits = part.traits.habits
-    is_urgent = delivery.cause is Cause.SAFETY and part.reports.value is not None and not habits.is_door
-    return SETTLE_S if is_urgent else habits.patience_s
+def _timeout_s(part: PartState, delivery: Delivery) -> float:
+    profile = part.traits.profile
+    is_urgent = delivery.cause is Cause.SAFETY and part.reports.value is not None and not profile.is_door
+    return SETTLE_S if is_urgent else profile.timeout_s
 
 
 def grace_s(part: PartState, delivery: Delivery) -> float:
     """Return for how long misses are not reported, because the device may be asleep or on its way."""
     if delivery.cause is Cause.SAFETY and is_number(delivery.value):
         return TRAVEL_S
-    return part.traits.habits.asleep_s
+    return part.traits.profile.asleep_s
 
 
 # -- thermostats and other numbers ---------------------------------------------------------------------------------
@@ -154,7 +154,7 @@ def grace_s(part: PartState, delivery: Delivery) -> float:
 
 def may_yet_change(part: PartState, delivery: Delivery, answer: Any) -> bool:
     """Return True for a thermostat that has not answered. The write may yet change a setpoint that is right now."""
-    return answer is None and part.traits.habits.is_temperature and not delivery.has_reported
+    return answer is None and part.traits.profile.is_temperature and not delivery.has_reported
 
 
 def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
@@ -164,9 +164,9 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
     before = delivery.before
     if result.outcome is not Outcome.ADJUSTED or not (is_number(wanted) and is_number(reported)):
         return result
-    if part.traits.habits.has_motor:
-        is_adjusted = part.traits.habits.is_near(wanted, reported)
-    elif part.traits.habits.is_temperature and is_number(before):
+    if part.traits.profile.has_motor:
+        is_adjusted = part.traits.profile.is_near(wanted, reported)
+    elif part.traits.profile.is_temperature and is_number(before):
         is_stuck = reported == before and part.error == "read_back"  # so this is not a limit
         start = wanted if is_stuck else before
         is_adjusted = is_rounded_or_limited(before=start, wanted=wanted, reported=reported)
@@ -175,7 +175,7 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
     else:
         has_gone_the_wrong_way = (wanted - before) * (reported - before) < 0
         is_adjusted = not has_gone_the_wrong_way
-    if part.traits.habits.kind == "setpoint" and not is_rounded_or_limited(
+    if part.traits.profile.kind == "setpoint" and not is_rounded_or_limited(
         before=wanted, wanted=wanted, reported=reported
     ):
         result = replace(result, message=f"{result.message}; its mode or its limit may be the reason")
@@ -187,7 +187,7 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
 
 def _of_door(part: PartState, result: Result) -> Verdict:
     """End the delivery to a door or its relay. Silence is a failure, unless the output is known to be silent."""
-    if result is UNANSWERED and not part.traits.habits.sends_once:
+    if result is UNANSWERED and not part.traits.profile.sends_once:
         result = replace(result, outcome=Outcome.FAILED)
     return Verdict(Step.ABORT if result.outcome is Outcome.FAILED else Step.FINISH, result)
 
@@ -203,8 +203,8 @@ def _is_unsent_door_excused(part: PartState, delivery: Delivery, now: float) -> 
 
 def fails_for_good(part: PartState, delivery: Delivery) -> bool:
     """Return True if a failure is final. A lock or a door must not open later, after the person has left."""
-    habits = part.traits.habits
-    return delivery.cause is Cause.COMMAND and (habits.kind == "lock" or habits.moves_once(delivery.value))
+    profile = part.traits.profile
+    return delivery.cause is Cause.COMMAND and (profile.kind == "lock" or profile.moves_once(delivery.value))
 
 
 def would_vanish(part: PartState, delivery: Delivery, known: Result | None) -> bool:
@@ -214,4 +214,4 @@ def would_vanish(part: PartState, delivery: Delivery, known: Result | None) -> b
     """
     is_by_rule = delivery.command is not None and delivery.command.is_by_rule
     is_unsent = known is not None and known.is_retried and part.error is None
-    return is_by_rule and is_unsent and not part.traits.habits.is_door
+    return is_by_rule and is_unsent and not part.traits.profile.is_door

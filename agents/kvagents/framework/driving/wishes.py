@@ -101,14 +101,14 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
     main = part.main
     if main is None or part.result(wish) is not None or device.wall - wish.written > URGENT_FOR:
         return False
-    return {part.traits.habits.power(wish.value), main.traits.habits.power(main.reports.value)} == {True, False}
+    return {part.traits.profile.power(wish.value), main.traits.profile.power(main.reports.value)} == {True, False}
 
 
 def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason | None) -> None:
     """Put a wish in the request slot, which ends the choice and the contradicting requests of other parts."""
     is_due = not _was_delivered(part, wish)
     expires = math.inf
-    if not part.traits.habits.needs_cause(wish.value):
+    if not part.traits.profile.needs_cause(wish.value):
         is_due |= part.traits.is_set_at_start and not part.binding.is_caught_up
     elif is_due:
         age_s = abs((device.wall - wish.written).total_seconds())
@@ -134,8 +134,8 @@ def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason |
 def _was_delivered(part: PartState, wish: Command) -> bool:
     """Return True if a wish needs no further attempt, as when a restart finds the wish in the tree."""
     known = part.result(wish)
-    habits = part.traits.habits
-    is_single = habits.sends_once or habits.needs_cause(wish.value)
+    profile = part.traits.profile
+    is_single = profile.sends_once or profile.needs_cause(wish.value)
     was_overruled = known is not None and known.outcome is Outcome.OVERRULED
     if is_single and part.records.current.dot == wish.dot and not was_overruled:
         if known is None:
@@ -144,6 +144,6 @@ def _was_delivered(part: PartState, wish: Command) -> bool:
     if known is None:
         return False
     if known.outcome is Outcome.FAILED:
-        return habits.has_motor and known.took is not None  # it was stopped on its way
-    is_unconfirmed = known.outcome is Outcome.SENT and habits.patience_s > 0
+        return profile.has_motor and known.took is not None  # it was stopped on its way
+    is_unconfirmed = known.outcome is Outcome.SENT and profile.timeout_s > 0
     return known.is_carried_out and not is_unconfirmed

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from kvagents.framework.planning.attributes import Output
-from kvagents.framework.planning.habits import place_of
+from kvagents.framework.planning.profiles import place_of
 from kvnode.core.path import Path
 from kvnode.model.about import About
 from kvnode.model.sources import Source

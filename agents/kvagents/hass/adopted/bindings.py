@@ -12,7 +12,7 @@ from anyio.streams.memory import MemoryObjectSendStream
 
 from kvagents.framework import Call, CallSource, Failed, Feed, Link, Lost, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.profiles import MAIN
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
 from kvagents.framework.toolbox.moved_in import CALLED
 from kvagents.hass.adopted.config import CALLS, EVENTS, NOTIFY, TRIGGERS, Adopted, ServiceCalls, is_allowed

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE, Fade
-from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.profiles import MAIN
 from kvagents.framework.toolbox.checks import CHANNELS, one_of, rgb_of, truth, within
 from kvagents.mqtt.fields import NOTHING
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kvagents.framework.planning.habits import MAIN, place_of
+from kvagents.framework.planning.profiles import MAIN, place_of
 from kvagents.framework.toolbox.checks import CHANNELS
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.authors import WILL

@@ -26,7 +26,7 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.profiles import MAIN
 from kvagents.rules.arbitration.bids import Bid
 from kvagents.rules.parsing.rule import Write
 
@@ -132,8 +132,8 @@ def _are_rivals(bid: Bid, other: Bid) -> bool:
 
 def _excludes(stronger: Bid, bid: Bid) -> bool:
     """Return True if a claim or override leaves no room for a bid. A colour does not keep a lamp from going off."""
-    habits = stronger.write.habits
-    is_colour = bool(stronger.power) and habits.name != MAIN and not habits.surely_switches
+    profile = stronger.write.profile
+    is_colour = bool(stronger.power) and profile.name != MAIN and not profile.surely_switches
     if is_colour and stronger.write.path != bid.write.path:
         return False
     return _are_rivals(stronger, bid)

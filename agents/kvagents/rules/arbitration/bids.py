@@ -79,13 +79,13 @@ class Bid:
     @property
     def power(self) -> bool | None:
         """True if the value switches the device on, False if off, and None if neither. Within a rule, off wins."""
-        power = self.write.habits.power(self.want.value)
+        power = self.write.profile.power(self.want.value)
         if not power:
             return power
         for write in self.rule.devices.get(self.write.device, ()):
             want = self.running.state.wants.get(write.path)
             is_same_step = want is not None and want.time == self.want.time
-            if want and is_same_step and write.habits.power(want.value) is False:
+            if want and is_same_step and write.profile.power(want.value) is False:
                 return False
         return power
 
@@ -97,7 +97,7 @@ class Bid:
         """Return True if the device cannot have both values."""
         if self.write.path == other.write.path:
             return True
-        if {self.write.habits.kind, other.write.habits.kind} == {"cover", "move"}:
+        if {self.write.profile.kind, other.write.profile.kind} == {"cover", "move"}:
             return True
         return {self.power, other.power} == {True, False}
 

@@ -27,7 +27,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework import is_number, shown
-from kvagents.framework.planning.habits import TRAVEL_S
+from kvagents.framework.planning.profiles import TRAVEL_S
 from kvagents.rules.arbitration.arbiter import Arbiter
 from kvagents.rules.arbitration.bids import Bid
 from kvagents.rules.arbitration.outputs import Outputs
@@ -68,7 +68,7 @@ class Debts:
             debt = stored.get(write.path)
             if debt is not None and (debt.value == write.value or not write.is_constant):
                 self._keep(running, write, debt)
-            if write.habits.is_door and running.rule.closes_late_s:
+            if write.profile.is_door and running.rule.closes_late_s:
                 self._follow(write)
 
     def is_outdated(self, running: Running, write: Write, value: Any, due: datetime, now: datetime) -> bool:
@@ -131,7 +131,7 @@ class Debts:
                     debt = self._reviewed(Bid(running, write, Want(debt.value, debt.due)), debt, now)
                     running.state.debts[write.path] = debt
                     times += self._deadlines(write, debt)
-                if write.habits.is_door and running.rule.closes_late_s:
+                if write.profile.is_door and running.rule.closes_late_s:
                     self._note_if_shut(running, write)
         return min((time for time in times if time > now), default=None)
 
@@ -263,7 +263,7 @@ class Debts:
         reading = self._facts[door.path]
         if is_pending or not reading.is_live or self._facts.awaits_time_server:
             return
-        if is_number(reading.value) and door.habits.is_near(0, reading.value):
+        if is_number(reading.value) and door.profile.is_near(0, reading.value):
             running.state.shut_doors.add(door.path)
         else:
             running.state.shut_doors.discard(door.path)
@@ -319,9 +319,9 @@ class Debts:
         """Return True if the last reading of a device has the value, even if the reading is not live."""
         wanted = bid.want.value
         reading = self._facts[bid.write.path].value
-        if bid.write.habits.has_motor and is_number(wanted) and is_number(reading):
-            return bid.write.habits.is_near(wanted, reading)
-        return reading is not None and bid.write.habits.is_close(wanted, reading)
+        if bid.write.profile.has_motor and is_number(wanted) and is_number(reading):
+            return bid.write.profile.is_near(wanted, reading)
+        return reading is not None and bid.write.profile.is_close(wanted, reading)
 
     def error(self, running: Running, now: datetime) -> RuleError | None:
         """Report a value that was given up, while the device differs and no hold or active rule is the reason.

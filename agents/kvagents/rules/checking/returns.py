@@ -65,6 +65,6 @@ def _devices(steps: Iterable[Step]) -> dict[Path, Write]:
 
 def _returns(held: Write) -> bool:
     """Return False for a value without a device, and where the way back would move a door or unlock one."""
-    if held.command == held.path or held.habits.is_door:
+    if held.command == held.path or held.profile.is_door:
         return False
-    return not (isinstance(held.value, bool) and held.habits.needs_cause(not held.value))
+    return not (isinstance(held.value, bool) and held.profile.needs_cause(not held.value))

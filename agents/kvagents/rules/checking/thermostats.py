@@ -42,5 +42,5 @@ def _follows_temperature(rule: Rule) -> bool:
 def _switched(steps: Collection[Step], *, to: bool) -> set[Path]:
     """Return the devices that steps switch on or off, apart from lamps and fans."""
     writes = (act for step in steps for act in step.acts if isinstance(act, Write))
-    devices = (write for write in writes if write.command != write.path and write.habits.kind not in ("light", "fan"))
+    devices = (write for write in writes if write.command != write.path and write.profile.kind not in ("light", "fan"))
     return {write.path for write in devices if write.value is to}

@@ -98,7 +98,7 @@ class Interruptions:
     def take_back(self, running: Running, values: Mapping[Path, Any], now: datetime) -> None:
         """Correct the outputs that an outdated run has changed. Doors do not move."""
         for write in {write.path: write for write in running.rule.writes if write.path in values}.values():
-            if not write.is_action and not write.habits.needs_cause(values[write.path]):
+            if not write.is_action and not write.profile.needs_cause(values[write.path]):
                 self._executor.undo_write(running, write, values[write.path], now)
 
     def _resume(self, running: Running, now: datetime) -> None:
@@ -153,7 +153,7 @@ class Interruptions:
         for write in overdue.values():
             is_on = self._facts[write.path].value is True
             switches_off = write.value is False and not write.is_action
-            if is_on and switches_off and not write.habits.needs_cause(False):
+            if is_on and switches_off and not write.profile.needs_cause(False):
                 self._executor.undo_write(running, write, False, now)
 
     # -- the outputs -----------------------------------------------------------------------------------------------
@@ -230,7 +230,7 @@ class Interruptions:
                     writes[path] = write
             elif write.shows_position and not rule.is_safety:
                 writes[path] = write  # it is withheld, with an error for as long as the door differs
-            elif write.habits.needs_cause(write.value) and path not in running.state.runs[0].wrote:
+            elif write.profile.needs_cause(write.value) and path not in running.state.runs[0].wrote:
                 running.status.report(NOT_MOVED, f"{path} was not set, because an edit moves no door")
         return writes
 

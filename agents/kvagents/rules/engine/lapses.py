@@ -78,12 +78,12 @@ def _waits_for_inputs(state: State, act: Write | Send) -> bool:
     """Return True for an action of ``else`` that a lost sensor does not justify: an event, or a door's value."""
     if isinstance(act, Send):
         return True
-    return act.habits.needs_cause(state.restore_values.get(act.path) if isinstance(act.value, Earlier) else act.value)
+    return act.profile.needs_cause(state.restore_values.get(act.path) if isinstance(act.value, Earlier) else act.value)
 
 
 def _is_set_again(rule: Rule, devices: set[Path], write: Write) -> bool:
     """Return True for a write of ``do`` that counts again when a sensor is back. The pulse of a gate does not."""
     if write.device not in devices:
         return False
-    is_pulse = write.needs_cause(write.value) and write.habits.kind not in ("cover", "lock")
+    is_pulse = write.needs_cause(write.value) and write.profile.kind not in ("cover", "lock")
     return rule.is_safety or not is_pulse

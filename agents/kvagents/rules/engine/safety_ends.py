@@ -62,7 +62,7 @@ class SafetyEnds:
             return False
         if state.active or state.since is None:
             return False
-        if held.habits.needs_cause(hold.value) and now - state.since > DOOR_HOLD_OUTLASTS:
+        if held.profile.needs_cause(hold.value) and now - state.since > DOOR_HOLD_OUTLASTS:
             return False
         is_awaited = False
         for write in running.rule.devices[held.device]:

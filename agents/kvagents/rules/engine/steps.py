@@ -196,7 +196,7 @@ class Steps:
         doors = [
             write.command
             for write in running.rule.writes
-            if write.command in values and write.habits.needs_cause(values[write.command])
+            if write.command in values and write.profile.needs_cause(values[write.command])
         ]
         self._undo(running, now, except_for=doors)
 

@@ -94,7 +94,7 @@ def source_of(rule: Rule, write: Write) -> str:
 
 def is_level(rule: Rule, write: Write) -> bool:
     """Return True if an action may be carried out late or twice, unlike a press, a toggle or a door's value."""
-    if write.is_action or write.dimming is not None or write.habits.needs_cause(write.value):
+    if write.is_action or write.dimming is not None or write.profile.needs_cause(write.value):
         return False
     names = write.value.used if isinstance(write.value, Expression) else ()
     return all(rule.inputs.get(name) != write.path for name in names)

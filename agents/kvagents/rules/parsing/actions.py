@@ -321,8 +321,8 @@ class Actions:
         except Refused as error:
             raise AttributeProblem(self._key, error.message) from None
         is_action = point.source is not None and point.source.accepts == ACTION
-        device, habits = self._names.catalogue.place(point)
-        return Write(point.path, command, value, device, habits, is_action, Domain.for_writing(point))
+        device, profile = self._names.catalogue.place(point)
+        return Write(point.path, command, value, device, profile, is_action, Domain.for_writing(point))
 
 
 def _shuts(point: Point, value: Any) -> bool:

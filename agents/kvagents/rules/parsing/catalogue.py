@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from kvagents.framework import Config, FullKv, values_below
 from kvagents.framework.planning.fade import FADE
-from kvagents.framework.planning.habits import Habits, opens_a_way, place_of
 from kvagents.framework.planning.hints import LIST_IT
+from kvagents.framework.planning.profiles import Profile, opens_a_way, place_of
 from kvagents.rules.parsing.rooms import Room, listed
 from kvagents.rules.parsing.rule import Lamp
 from kvnode.core.path import ROOT, Element, Path, Pattern
@@ -124,14 +124,14 @@ class Catalogue:
                 ends += pair
         return ends
 
-    def place(self, point: Point) -> tuple[Path, Habits]:
-        """Return the device with which a point shares the answer to who decides, and its habits as a part of it."""
+    def place(self, point: Point) -> tuple[Path, Profile]:
+        """Return the device with which a point shares the answer to who decides, and its profile as a part of it."""
         name = str(point.path[-1])
         if point.kind_name is None and name in _LAMP_PARTS:
-            return point.path.parent, Habits(name)
+            return point.path.parent, Profile(name)
         device, name = place_of(point.path, point.kind_name, point.source.device if point.source else None)
         is_way_in = opens_a_way(self._finder.owner(point.path), point.path)
-        return device, Habits(name, point.kind_name, opens_a_way=is_way_in)
+        return device, Profile(name, point.kind_name, opens_a_way=is_way_in)
 
     def lamp(self, level: Path) -> Lamp:
         """Return the lamp that has this brightness."""

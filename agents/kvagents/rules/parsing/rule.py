@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Problem, shown
 from kvagents.framework.planning.expression import Expression
-from kvagents.framework.planning.habits import MAIN, Habits
 from kvagents.framework.planning.moments import Moment, Place, Span
+from kvagents.framework.planning.profiles import MAIN, Profile
 from kvagents.framework.toolbox.inbox import asks
 from kvagents.rules.parsing.every import Every
 from kvagents.rules.parsing.recent import Recent
@@ -98,7 +98,7 @@ class Write:
     value: Any
     device: Path
     """The lamp, blind or thermostat of which it is a part. Any other value stands for itself."""
-    habits: Habits
+    profile: Profile
     is_action: bool = False
     """True for a command that is not a state, such as a press. It cannot be undone."""
     domain: Domain = ANYTHING
@@ -106,12 +106,12 @@ class Write:
 
     def needs_cause(self, value: Any) -> bool:
         """Return True for a value that must not follow later: one that moves a door, or a press."""
-        is_press = self.is_action and self.habits.name == MAIN and value is True
-        return is_press or self.habits.needs_cause(value)
+        is_press = self.is_action and self.profile.name == MAIN and value is True
+        return is_press or self.profile.needs_cause(value)
 
     def closes(self, value: Any) -> bool:
         """Return True if this value closes a door."""
-        return self.habits.is_door and not self.is_action and value == 0
+        return self.profile.is_door and not self.is_action and value == 0
 
     @property
     def is_constant(self) -> bool:
@@ -121,15 +121,15 @@ class Write:
     @property
     def shows_position(self) -> bool:
         """True if its reading says whether an entrance is open. That of a gate's bare relay does not."""
-        return self.habits.is_door or self.habits.kind == "lock"
+        return self.profile.is_door or self.profile.kind == "lock"
 
     def still(self, reading: Any) -> str:
         """Say where the device has stayed, as the end of a sentence."""
         if reading is None:
             return ""
-        if self.habits.is_door:
+        if self.profile.is_door:
             return ", and is still closed" if reading == 0 else ", and is still open"
-        if self.habits.kind == "lock":
+        if self.profile.kind == "lock":
             return ", and is still locked" if reading is True else ", and is still unlocked"
         if isinstance(reading, bool):
             return ", and is still on" if reading else ", and is still off"
@@ -414,7 +414,7 @@ class Rule:
     @cached_property
     def moves_doors(self) -> bool:
         """True if it sets a door, a gate or a lock."""
-        return any(write.habits.opens_a_way or write.habits.kind == "lock" for write in self.writes)
+        return any(write.profile.opens_a_way or write.profile.kind == "lock" for write in self.writes)
 
     @cached_property
     def waits_for_time_server(self) -> bool:

@@ -79,10 +79,10 @@ class Replay:
     def finish(self, end: datetime) -> list[ReplayLine]:
         """Simulated and recorded changes in order of time, with matching pairs merged."""
         self._run_until(end)
-        habits = {write.path: write.habits for rule in self._rules for write in rule.writes}
+        profile = {write.path: write.profile for rule in self._rules for write in rule.writes}
         would = list(self._would())
         expected = [
-            (line, Expectation(line.time, line.path, line.value, SAME_WITHIN, habits[line.path].is_close))
+            (line, Expectation(line.time, line.path, line.value, SAME_WITHIN, profile[line.path].is_close))
             for line in would
             if not line.is_event
         ]

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE
-from kvagents.framework.planning.habits import MAIN, PATIENCE_S, TRAVEL_S
+from kvagents.framework.planning.profiles import MAIN, TIMEOUT_S, TRAVEL_S
 from kvagents.framework.toolbox.moved_in import CALLED, HOME
 from kvagents.rules.parsing.rule import Rule, Send, Write
 from kvagents.rules.simulation.comparison import Expectation
@@ -25,7 +25,7 @@ BY_THE_CLOCK_S: Final = 180.0
 def shown_at(act: Write | Send) -> Path:
     """Return the path at which the same action of the old controller shows."""
     if isinstance(act, Write):
-        return real_path(act.device) if act.habits.name == FADE else act.path
+        return real_path(act.device) if act.profile.name == FADE else act.path
     if act.path.is_below(CALLS):
         return CALLED / act.path[len(CALLS) :]
     if act.path[:-1] == NOTIFY:
@@ -40,17 +40,17 @@ def device_of(act: Write | Send) -> Path:
 
 def is_momentary(act: Write | Send) -> bool:
     """Return True if an action leaves no state, so that each repetition counts."""
-    return isinstance(act, Send) or (act.is_action and act.habits.name != FADE)
+    return isinstance(act, Send) or (act.is_action and act.profile.name != FADE)
 
 
 def is_main(act: Write | Send) -> bool:
     """Return False for an action that sets only a part of a device, such as a lamp's brightness."""
-    return isinstance(act, Send) or act.habits.name in (MAIN, FADE)
+    return isinstance(act, Send) or act.profile.name in (MAIN, FADE)
 
 
 def has_motor(act: Write | Send) -> bool:
     """Return True if an action's device passes through other values on its way."""
-    return isinstance(act, Write) and act.habits.has_motor
+    return isinstance(act, Write) and act.profile.has_motor
 
 
 def follows_clock(rule: Rule) -> bool:
@@ -64,17 +64,17 @@ def patience(rule: Rule, act: Write | Send) -> timedelta:
         return timedelta(seconds=BY_THE_CLOCK_S)
     if isinstance(act, Send):
         return timedelta(seconds=USUAL_S)
-    return timedelta(seconds=TRAVEL_S if act.habits.has_motor else PATIENCE_S.get(act.habits.kind or "", USUAL_S))
+    return timedelta(seconds=TRAVEL_S if act.profile.has_motor else TIMEOUT_S.get(act.profile.kind or "", USUAL_S))
 
 
 def expectation_of(rule: Rule, act: Write | Send, value: Any, now: datetime) -> Expectation:
     """Return what the house should show if the old controller does the same."""
     path = shown_at(act)
     within = patience(rule, act)
-    if isinstance(act, Write) and act.habits.name == FADE:
-        return Expectation(now, path, act.habits.power(value), within)
+    if isinstance(act, Write) and act.profile.name == FADE:
+        return Expectation(now, path, act.profile.power(value), within)
     if isinstance(act, Write) and path[0] != "mqtt":
-        return Expectation(now, path, value, within, act.habits.is_close)
+        return Expectation(now, path, value, within, act.profile.is_close)
     if act.path.is_below(NOTIFY):
         value = {"message": value.get("message") if isinstance(value, dict) else value}
     return Expectation(now, path, value, within, _says)

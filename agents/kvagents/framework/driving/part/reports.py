@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from kvagents.framework.driving.part.travel import Travel
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import Habits
+from kvagents.framework.planning.profiles import Profile
 from kvnode.model.causes import Attribution
 
 
@@ -97,11 +97,11 @@ class Reports:
         self.is_silent = False
         return has_changed
 
-    def on_main_reading(self, habits: Habits) -> bool:
+    def on_main_reading(self, profile: Profile) -> bool:
         """Return True if a reading of the main part also answers for this part, as "off" does for a brightness."""
-        if habits.surely_switches:
+        if profile.surely_switches:
             self.is_silent = False
-        return habits.surely_switches
+        return profile.surely_switches
 
     def on_arrival(self, now: float, timeout_s: float) -> None:
         """Take the expected value as the answer to the last write."""
@@ -119,9 +119,9 @@ class Reports:
         """Expect a door that has turned back to go all the way, which is not a person's doing."""
         self.on_write(100 if self.value > end else 0, None, now)
 
-    def on_group_reading(self, habits: Habits) -> None:
+    def on_group_reading(self, profile: Profile) -> None:
         """Stop expecting the effect of a group once the effect has come. The next change has another cause."""
-        if not habits.has_motor and habits.is_close(self.group_effect.value, self.value):
+        if not profile.has_motor and profile.is_close(self.group_effect.value, self.value):
             self.group_effect = ExpectedChange()
 
     def on_foreign_change(self) -> None:

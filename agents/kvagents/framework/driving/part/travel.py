@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.driving.part.presence import SETTLE_S
-from kvagents.framework.planning.habits import TRAVEL_S, USUAL_TRAVEL_S
+from kvagents.framework.planning.profiles import TRAVEL_S, USUAL_TRAVEL_S
 
 _WHOLE_WAY: Final = 100
 

@@ -11,8 +11,8 @@ from kvagents.framework.driving.commands import Command, Record
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import Ask, Save, Traits
 from kvagents.framework.errors import Failed
-from kvagents.framework.planning.habits import MAIN, PATIENCE_S, Habits
 from kvagents.framework.planning.output_rules import OutputRules
+from kvagents.framework.planning.profiles import MAIN, TIMEOUT_S, Profile
 from kvnode.core.path import Path
 from kvnode.model.holds import Intent, Mark, SafetyHold, is_automatic
 
@@ -24,11 +24,11 @@ MOST_TASKS_AT_ONCE = 50
 def traits(name="on", kind=None, *, is_action=False, answers=True, joins=False, tells_absence=True, **rules):
     special = {key: rules.pop(key) for key in ("sends_once", "opens_a_way") if key in rules}
     answer_s = 3.0 if answers and not is_action else 0.0
-    habits = Habits(
-        MAIN if name == "on" else name, kind, answer_s, answer_s and PATIENCE_S.get(kind, answer_s), **special
+    profile = Profile(
+        MAIN if name == "on" else name, kind, answer_s, answer_s and TIMEOUT_S.get(kind, answer_s), **special
     )
     rules = OutputRules(is_action=is_action, **rules)
-    return Traits(Path((name,)), rules, habits, is_read=answer_s > 0, joins=joins, tells_absence=tells_absence)
+    return Traits(Path((name,)), rules, profile, is_read=answer_s > 0, joins=joins, tells_absence=tells_absence)
 
 
 def lamp(**more):

@@ -9,7 +9,7 @@ import pytest
 from kvagents.framework import Failed
 from kvagents.framework.driving.door_state import DoorState
 from kvagents.framework.driving.group_reading import position_of
-from kvagents.framework.planning.habits import Habits, difference
+from kvagents.framework.planning.profiles import Profile, difference
 
 
 @pytest.mark.parametrize(
@@ -41,12 +41,12 @@ def test_blinds_are_at_an_end_only_if_all_are() -> None:
 @pytest.mark.parametrize("command", ["#ff0000", "#FF0000", [255, 0, 0]])
 def test_a_colour_is_the_same_in_each_spelling(name: str, command: Any) -> None:
     orange = {"red": 255, "green": 90, "blue": 0}
-    assert Habits(name).is_close(command, orange | {"green": 0})
-    assert not Habits(name).is_close(command, orange)
+    assert Profile(name).is_close(command, orange | {"green": 0})
+    assert not Profile(name).is_close(command, orange)
     assert difference(command, orange).outcome == "adjusted"
 
 
 @pytest.mark.parametrize(("command", "same", "other"), [(2, "2", "3"), ("on", True, False), ("21", 21.0, 22.0)])
 def test_a_command_is_compared_in_the_type_of_the_reading(command: Any, same: Any, other: Any) -> None:
-    assert Habits().is_close(command, same)
-    assert not Habits().is_close(command, other)
+    assert Profile().is_close(command, same)
+    assert not Profile().is_close(command, other)

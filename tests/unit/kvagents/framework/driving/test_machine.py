@@ -13,7 +13,7 @@ from kvagents.framework.driving import groups
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import SharedWrite
-from kvagents.framework.planning.habits import MAIN, Habits, place_of
+from kvagents.framework.planning.profiles import MAIN, Profile, place_of
 from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvnode.core.path import Path
 from kvnode.model.holds import Decision, SafetyHold
@@ -675,7 +675,7 @@ def test_a_slow_device_has_not_failed(kind, before, wanted, takes_s, writes):
     ],
 )
 def test_a_rounded_value_is_reached(name, wanted, found, is_close):
-    assert Habits(name).is_close(wanted, found) == is_close
+    assert Profile(name).is_close(wanted, found) == is_close
 
 
 @pytest.mark.parametrize(("before", "writes"), [(50, 1), (80, 3)])

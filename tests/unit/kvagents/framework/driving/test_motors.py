@@ -191,15 +191,15 @@ def test_a_number_that_goes_the_wrong_way_is_not_at_a_limit():
 
 
 @pytest.mark.parametrize(
-    ("habits", "outcome", "errors"),
+    ("profile", "outcome", "errors"),
     [
         ({"sends_once": True}, "sent", {}),
         ({"sends_once": True, "opens_a_way": True}, "sent", {}),
         ({"opens_a_way": True}, "failed", {"on": "no_answer"}),
     ],
 )
-def test_a_pulse_is_not_repeated_even_after_a_restart(habits, outcome, errors):
-    gate = relay("switch", **habits)
+def test_a_pulse_is_not_repeated_even_after_a_restart(profile, outcome, errors):
+    gate = relay("switch", **profile)
     gate.to_lose = NEVER
     gate.wish(on=True)
     gate.run(100)

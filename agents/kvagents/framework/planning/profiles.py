@@ -1,4 +1,4 @@
-"""The habits of each type of device: which parts belong together, what implies what, and how long it takes. Pure."""
+"""The profile of each type of device: which parts belong together, what implies what, and how long it takes. Pure."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ TRAVEL_S: Final = 120.0
 """The time in which a blind or a motorised valve gets from one end to the other."""
 USUAL_TRAVEL_S: Final = 60.0
 """The same as an estimate, for a motor that does not say where it is."""
-PATIENCE_S: Final = {"lock": 12.0, "cover": TRAVEL_S, "setpoint": 30.0, "climate": 30.0}
+TIMEOUT_S: Final = {"lock": 12.0, "cover": TRAVEL_S, "setpoint": 30.0, "climate": 30.0}
 """The time that a kind of value may take. For all others, the bus is the slower part."""
 ASLEEP_S: Final = 3600.0
 """The time for which a device such as a radiator valve may sleep. Its silence is not a failure until then."""
 MAY_OPEN: Final = ("cover", "switch", None)
-"""The kinds of outputs that may move a door. A lock has habits of its own."""
+"""The kinds of outputs that may move a door. A lock has a profile of its own."""
 
 _DIMMERS: Final = ("brightness", "speed")
 _TOLERANCES: Final = {"brightness": 1, "speed": 1, "percent": 1, "cover": 2, "colour": 5}
@@ -64,10 +64,10 @@ def opens_a_way(device: Device | None, point: Path) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Habits:
-    """The habits of the part `name`.
+class Profile:
+    """The profile of the part `name`.
 
-    An outcome waits `answer_s` for a report, and the value is sent again after `patience_s`. Without any patience,
+    An outcome waits `answer_s` for a report, and the value is sent again after `timeout_s`. Without a timeout,
     reports do not confirm commands. If it `sends_once`, a command that has gone out is not sent again. A part
     that `opens_a_way` moves a door or a gate, or is the relay of one.
     """
@@ -75,7 +75,7 @@ class Habits:
     name: str = MAIN
     kind: str | None = None
     answer_s: float = 0.0
-    patience_s: float = 0.0
+    timeout_s: float = 0.0
     sleeps: bool = False
     sends_once: bool = False
     opens_a_way: bool = False
@@ -89,7 +89,7 @@ class Habits:
     @property
     def has_motor(self) -> bool:
         """True if the part passes through other values on its way, as a blind does."""
-        return self.kind == "cover" or self.name == TILT or (self.kind == "percent" and self.patience_s >= TRAVEL_S)
+        return self.kind == "cover" or self.name == TILT or (self.kind == "percent" and self.timeout_s >= TRAVEL_S)
 
     @property
     def is_door(self) -> bool:
@@ -111,7 +111,7 @@ class Habits:
     @property
     def asleep_s(self) -> float:
         """The time for which silence is not a failure."""
-        return ASLEEP_S if self.patience_s and (self.sleeps or self.kind in ("setpoint", "climate")) else 0.0
+        return ASLEEP_S if self.timeout_s and (self.sleeps or self.kind in ("setpoint", "climate")) else 0.0
 
     @property
     def surely_switches(self) -> bool:
