@@ -54,7 +54,12 @@ def below(top, **values):
     return {f"{top}.{name.replace('_', '.')}": value for name, value in values.items()}
 
 
-STORAGE = below("home.battery", power=0, soc=50, limit_charge=4000, limit_discharge=4000) | {"home.pv.power": 500}
+def storage(demand, power):
+    """The readings of a site whose battery obeys, and so delivers `power` of the `demand`."""
+    battery = below("home.battery", power=power, soc=50, limit_charge=4000, limit_discharge=4000)
+    return battery | below("home", pv_power=500, grid_power=demand - power)
+
+
 WALLBOX = Setup(
     guide("agents/ems", 1),
     below("home", grid_power=11_500, car_power=11_040),
@@ -72,7 +77,7 @@ SUNNY_CAR = WALLBOX.but(
 )
 HOUSEHOLD = Setup(
     guide("agents/ems"),
-    STORAGE | below("home", grid_power=1000, car_power=0, car_soc=80),
+    storage(1000, -3000) | below("home", car_power=0, car_soc=80),
     outputs=below("home", dishwasher_set_on=True, battery_set_power=-3000, car_set_current=0),
     vital="home.battery.soc",
     safe=below("home", dishwasher_set_on=True, battery_set_power=None),
@@ -80,7 +85,7 @@ HOUSEHOLD = Setup(
 )
 VICTRON = Setup(
     guide("how-to/energy-victron"),
-    STORAGE | {"home.grid.power": 5000},
+    storage(5000, 3200),
     outputs={"home.battery.set.power": 3700},
     vital="home.grid.power",
     safe={"home.battery.set.power": 0},
@@ -136,6 +141,7 @@ SETUPS = {
     "modbus": replace(
         VICTRON,
         entries=guide("how-to/energy-modbus"),
+        readings=storage(5000, -4000),
         values={"home.energy.mode": "charge"},
         outputs=below("home.battery.set", power=-4000, discharge=0),
         safe=below("home.battery.set", power=None, discharge=4000),

@@ -147,7 +147,7 @@ async def test_a_boiler_under_a_new_name_cools_down_with_its_pump():
         (HOUSEHOLD, {"home.grid.dimmed": "?"}, "the connection stays undimmed: home.grid.dimmed is"),
         (HOUSEHOLD, {"home.energy.plan": plan(NOW - VALID_S)}, "self-consumption (the plan has expired)"),
         (HOUSEHOLD, {"home.energy.mode": "chrage"}, "self-consumption (unknown mode"),
-        (HOUSEHOLD, {"home.dishwasher.on": False}, "dishwasher running: home.dishwasher.on is off"),
+        (HOUSEHOLD, {"home.dishwasher.on": False}, "dishwasher should be running: home.dishwasher.on is off"),
         (PLANT, {"home.buffer.water": 90}, "buffer: above 85 °C"),
     ],
 )

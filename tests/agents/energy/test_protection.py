@@ -51,7 +51,7 @@ async def test_a_limit_of_a_pack(attributes, allowed, amps, forbidden, alarm):
         (WALLBOX, CAR, {"max_soc": 70}, {"home.car.soc": 70}, 0),
         (WALLBOX, CAR, {"min_current": 11}, {"home.grid.limit.import": 7360}, 0),
         (INVERTER, BATTERY, {"reserve": 40}, {"home.battery.soc": 40}, 500),
-        (INVERTER, BATTERY, {"full": 60}, {"home.battery.soc": 60, "home.grid.power": -2000}, 500),
+        (INVERTER, BATTERY, {"full": 60}, {"home.battery.soc": 60, "home.grid.power": -5200}, 500),
         (INVERTER, BATTERY, {"phase_max": 3800}, {"home.grid.power": 20_000}, 3800),
         (INVERTER, BATTERY, {"phase_max": 3800}, {"home.pv.power": 4500, "home.battery.alarm": "too hot"}, 3800),
         (PLANT, "heat.house.pump", {"min_flow": 0.8}, {"home.heat_pump.flow": 0.8}, False),

@@ -13,6 +13,7 @@ from kvagents.energy.battery.config import Pack, read_pack
 from kvagents.energy.battery.monitor import Monitor
 from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, Leases
+from kvagents.energy.tracking import NOT_FOLLOWED
 from kvagents.framework import READS, WRITES, Config, Inputs, Link, Plan, Use, checker_for, plan_bindings
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
@@ -65,7 +66,7 @@ class Battery(EnergyKind[Pack, Monitor]):
             monitor = self.inherit(link) or Monitor(spec, inputs.image().value("saved"), link.wall().timestamp())
             monitor.configure(spec)
             try:
-                await _watch(spec, monitor, inputs, link, max_ages)
+                await _watch(spec, monitor, inputs, link, max_ages, has_stand_ins=self.is_simulated)
             finally:
                 if not self.hand_on(link, monitor):
                     link.tell(spec.at / "saved", monitor.saved(link.wall().timestamp()))
@@ -75,7 +76,9 @@ def _outputs(pack: Pack) -> dict[str, Path]:
     return {name: pack.at / Path.parse(name) for name in (*KINDS, RELAY)}
 
 
-async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link, max_ages: Mapping[str, float]) -> None:
+async def _watch(
+    pack: Pack, monitor: Monitor, inputs: Inputs, link: Link, max_ages: Mapping[str, float], *, has_stand_ins: bool
+) -> None:
     relay = Leases(link, LEASE_S)
     readings = Leases(link, LEASE_S)
     conditions = Conditions(link)
@@ -93,6 +96,8 @@ async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link, max_a
         await relay.set({paths[RELAY]: values.pop(RELAY)})
         await readings.set({paths[name]: value for name, value in values.items()})
         conditions.report("battery_alarm", monitor.alarm)
+        is_judged = monitor.tracker.problem and not has_stand_ins and not link.is_held_back(paths[RELAY])
+        conditions.report(NOT_FOLLOWED, f"{pack.at} {monitor.tracker.problem}" if is_judged else "")
         has_changed = (monitor.trips, monitor.is_tripped) != alarms or abs(
             monitor.soc - saved_soc
         ) >= SAVE_EVERY_PERCENT

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.energy.battery.config import Pack
 from kvagents.energy.times import DAY_S, HOUR_S, moment, timestamp
+from kvagents.energy.tracking import Comparison, Tracker
 from kvagents.framework.control import Image, clamp, finite
 
 OPEN_AFTER_S: Final = 1.0
@@ -24,6 +25,8 @@ KNEE_C: Final = 0.2
 KNEE_SOC: Final = 5.0
 UNKNOWN_ERROR: Final = 50.0
 FULL_CHARGE_ERROR: Final = 5.0
+LIMIT_TOLERANCE: Final = 1.1
+"""An inverter may exceed a limit by this factor, and by the tail current."""
 
 
 class Readings(NamedTuple):
@@ -72,6 +75,33 @@ def alarms(pack: Pack, now: Readings) -> Iterator[str]:
         yield "overcurrent"
 
 
+def _compare_relay(pack: Pack, current: float) -> Comparison:
+    return Comparison(
+        reading=abs(current),
+        high=TAIL_C * pack.amp_hours,
+        decided="open its relay",
+        measured=f"measured {abs(current):.1f} A",
+        remedy="disconnect the pack by hand, and check the relay, its agent and the current sensor",
+    )
+
+
+def _compare_limits(pack: Pack, now: Readings) -> Comparison:
+    charge, discharge = power_limits(pack, now)
+    voltage = sum(now.cells)
+    power = now.current * voltage
+    tail_w = TAIL_C * pack.amp_hours * voltage
+    direction, limit = ("charge", charge) if power < 0 else ("discharge", discharge)
+    return Comparison(
+        reading=power,
+        low=-LIMIT_TOLERANCE * charge - tail_w,
+        high=LIMIT_TOLERANCE * discharge + tail_w,
+        decided=f"{direction} at most {limit} W",
+        measured=f"measured {abs(power):.0f} W",
+        remedy=f"make the inverter and every charger obey {pack.at / ('limit', direction)}",
+        progress=tail_w,
+    )
+
+
 class Monitor:
     """Monitors one pack. `saved` is the result of :meth:`saved` from an earlier run."""
 
@@ -83,6 +113,8 @@ class Monitor:
         """True if the alarm must be gone for :data:`CLEAR_AFTER_S` before the relay closes."""
         self.trips: tuple[str, ...] = ()
         """The causes of the alarms that count towards :data:`MAX_TRIPS`."""
+        self.tracker: Final = Tracker()
+        """Judges whether the relay and the inverter follow."""
         self._quiet_s = 0.0
         self._stepped_at: float | None = None
         self._alarm_since = self._alarm_seen = -math.inf
@@ -141,6 +173,7 @@ class Monitor:
             if not self.alarm:
                 values["limit.charge"], values["limit.discharge"] = power_limits(self._pack, readings)
         self._is_closed = not self.alarm or (self._is_closed and now < self._alarm_since + OPEN_AFTER_S)
+        self.tracker.step(self._compare(image, readings), now)
         return values | {
             "soc": round(self.soc, 1),
             "soc_error": round(self.soc_error, 1),
@@ -148,6 +181,12 @@ class Monitor:
             "alarm": self.alarm,
             "set.relay": self._is_closed,
         }
+
+    def _compare(self, image: Image, readings: Readings | str) -> Comparison | None:
+        if self.alarm:
+            current = image.number("current")
+            return None if current is None else _compare_relay(self._pack, current)
+        return None if isinstance(readings, str) else _compare_limits(self._pack, readings)
 
     def _read(self, image: Image) -> Readings | str:
         """The readings, or a message that names the first unknown one."""

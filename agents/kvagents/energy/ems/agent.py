@@ -15,12 +15,14 @@ from kvagents.energy.ems.ledger import Ledger
 from kvagents.energy.ems.loads import Need
 from kvagents.energy.ems.memory import NEED
 from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
+from kvagents.energy.ems.report import decision_words
 from kvagents.energy.ems.safe_states import SITE
 from kvagents.energy.ems.situation import BootClock
 from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, DeviceLeases
 from kvagents.energy.site import SCHEMA, Car, Load, Site, SiteDevice, read_site
 from kvagents.energy.times import QUARTER_S
+from kvagents.energy.tracking import NOT_FOLLOWED
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
 from kvagents.framework.toolbox.binding_state import BindingState
@@ -130,7 +132,7 @@ class Ems(EnergyKind[Site, _Handover]):
         if earlier is not None and earlier.controller.on_trial == on_trial:
             earlier.controller.configure(site, image, wall)
             return earlier.controller, leases
-        return SiteController(site, image, wall, on_trial), leases
+        return SiteController(site, image, wall, on_trial, has_stand_ins=self.is_simulated), leases
 
     def _end(self, handover: _Handover, link: Link) -> None:
         if not self.hand_on(link, handover):
@@ -182,7 +184,7 @@ class _Outputs:
         """The reason for each setpoint."""
         self.needs: Final[dict[str, BindingState]] = {}
         self._conditions: Final = Conditions(link)
-        self._conditions.keep_only(("safe_state", "balance", "missed", CLOCK), names)
+        self._conditions.keep_only(("safe_state", "balance", "missed", NOT_FOLLOWED, CLOCK), names)
         units = {**dict.fromkeys(ENERGIES, "kWh"), **dict.fromkeys(PRICES), THROTTLED: "%"}
         for name, unit in units.items():
             link.feeds(site.dest / ("quarter", name), link.path, QUARTER_STALE_S, unit=unit)
@@ -200,9 +202,12 @@ class _Outputs:
             order = orders.get(part.name)
             turn = Turn.from_value(image.last(part.key("turn")))
             await self.leases.devices[part.name].set(order.setpoints if order else {}, turn)
-            reason = f"{part.name} {order.state}: {order.reason}" if order else ""
+            reason = ""
+            if order is not None:
+                reason = f"{part.name} {decision_words(decision.why['parts'][part.name])}: {order.reason}"
             self.reasons.update((part.paths[signal], reason) for signal in part.writes)
             self._conditions.report("safe_state", decision.safe_states.get(part.name, ""), part.name)
+            self._conditions.report(NOT_FOLLOWED, decision.not_followed.get(part.name, ""), part.name)
         self._conditions.report("safe_state", decision.safe_states[SITE])
         self._conditions.report("balance", decision.imbalance)
         for name in self.needs:

@@ -12,12 +12,14 @@ from datetime import tzinfo
 from typing import Any, Final
 
 from kvagents.energy.ems.circuits import Budget
+from kvagents.energy.ems.expectations import TAKES_COMMANDS, age_of
 from kvagents.energy.ems.loads import START_AFTER_S, Need
 from kvagents.energy.ems.situation import Order, Situation, Timer, fault_of
-from kvagents.energy.ems.vehicle import CHARGING_W, MAX_POWER_W, Vehicle
+from kvagents.energy.ems.vehicle import CHARGING_W, MAX_POWER_W, OVERDRAW_W, Vehicle
 from kvagents.energy.ems.wishes import Goal, Wishes, read_wishes
 from kvagents.energy.site import Car
 from kvagents.energy.times import HOUR_S, moment
+from kvagents.energy.tracking import Comparison
 from kvagents.framework.control import Image, clamp, finite
 
 STOP_AFTER_S: Final = 180.0
@@ -41,6 +43,8 @@ CHARGING_EFFICIENCY: Final = 0.85
 DEADLINE_MARGIN: Final = 1.1
 DEADLINE_RESERVE_S: Final = 600.0
 SHORTEST_PAUSE_S: Final = 840.0
+LOWEST_OWN_LIMIT: Final = 50.0
+"""From this state of charge on, a car that takes nothing may have reached a limit of its own."""
 
 
 class CarControl:
@@ -71,6 +75,8 @@ class CarControl:
         self._surplus_timer = Timer()
         self._phases_timer = Timer()
         self._asleep_timer = Timer()
+        self._is_past_waking = False
+        """True if it has drawn power on this offer, or has had all its wake-ups."""
 
     def edited(self, part: Car, zone: tzinfo | None) -> CarControl:
         """Return the control after an edit. With other wiring, it begins as after a restart."""
@@ -157,10 +163,32 @@ class CarControl:
 
     def decide(self, now: Situation, budget: Budget) -> Order:
         """Choose current and phases. `budget` does not count what this car or later ones draw at present."""
+        comparison = self._compare(now)
         if obstacle := self._obstacle():
-            return self._pause(obstacle)
+            return replace(self._pause(obstacle), comparison=comparison)
         lost = budget.blind or now.blind or self._lost_reading(now)
-        return replace(self._follow_wish(now, budget, lost), fault=lost)
+        return replace(self._follow_wish(now, budget, lost), fault=lost, comparison=comparison)
+
+    def _compare(self, now: Situation) -> Comparison | None:
+        """Compare the car's power with the offer in force. It may take less, and nothing if it may be full."""
+        vehicle = self.vehicle
+        if vehicle.power is None:
+            return None
+        soc = now.image.number(self.part.key("soc"), 0, 100)
+        has_room = self.is_connected and soc is not None and soc < LOWEST_OWN_LIMIT
+        should_charge = has_room and self._current and vehicle.is_idle and self._is_past_waking
+        offer = f"{vehicle.phases_on(self._phases)} x {self._current:g} A"
+        remedy = f"enable the wallbox's remote control, {TAKES_COMMANDS}"
+        return Comparison(
+            reading=vehicle.power,
+            low=CHARGING_W if should_charge else -math.inf,
+            high=vehicle.most_power,
+            decided=f"charge at {offer}" if self._current else "pause",
+            measured=f"measured {vehicle.power:.0f} W",
+            remedy=f"turn off the car's own timer, {remedy}" if should_charge else remedy,
+            age_s=age_of(now, self.part, "power"),
+            progress=OVERDRAW_W,
+        )
 
     def _follow_wish(self, now: Situation, budget: Budget, lost: str) -> Order:
         wish, reason = self._wish(now, budget.surplus)
@@ -355,16 +383,20 @@ class CarControl:
         """A car that fell asleep during a pause ignores the offer, but notices when it is withdrawn and made anew."""
         asleep_s = self._asleep_timer.held_s(self.vehicle.is_idle and not self._has_drawn, now.now)
         period_s = WAKE_EVERY_S + WAKE_PAUSE_S
+        self._is_past_waking = self._has_drawn or asleep_s >= WAKE_UPS * period_s
         return 0 <= asleep_s < WAKE_UPS * period_s and asleep_s % period_s >= WAKE_EVERY_S
 
     def _pause(self, reason: str) -> Order:
         self._has_drawn = False
+        self._is_past_waking = False
         self._asleep_timer = Timer()
         return self._order(0, reason)
 
     def _order(self, current: float, reason: str) -> Order:
         part = self.part
         problem = self._wishes.problem or self._wallbox_problem()
+        if self.vehicle.excess:
+            reason = f"{reason}; the car draws more than it is offered"
         self._current = math.floor(round(current * 10, 6)) / 10
         self._has_started = True
         setpoints = {part.paths["set.current"]: self._current}
@@ -378,8 +410,6 @@ class CarControl:
         )
 
     def _wallbox_problem(self) -> str:
-        if self.vehicle.excess:
-            return "the car draws more than it is offered; look for a hold, and check the wallbox's agent"
         if self.part.switch_phases and self.vehicle.forced_phases:
             return "the wallbox does not switch to one phase"
         return ""

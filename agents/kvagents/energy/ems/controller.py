@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
 from kvagents.energy.ems.accounts import Accounts, as_map
@@ -14,15 +15,17 @@ from kvagents.energy.ems.cars import CarControl
 from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
 from kvagents.energy.ems.deadlines import StoredDeadlines
 from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, DrawSpan, Rest, reading_age_s
+from kvagents.energy.ems.expectations import compare_pv
 from kvagents.energy.ems.loads import LoadControl, Need
 from kvagents.energy.ems.quarters import THROTTLED, Quarters
-from kvagents.energy.ems.safe_states import SITE, safe_states
+from kvagents.energy.ems.safe_states import SITE, is_lost, safe_states
 from kvagents.energy.ems.situation import BootClock, HiddenSun, Order, Situation, fault_of
 from kvagents.energy.ems.storage import StorageControl
 from kvagents.energy.ems.throttling import PROBE_W, SunForHeat, Throttling
 from kvagents.energy.plan import SUN_FOR_HEAT, Advice, EnergyPlan, Slot
-from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, Storage
+from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, SiteDevice, Storage
 from kvagents.energy.times import moment
+from kvagents.energy.tracking import Tracker
 from kvagents.energy.words import MODES, mode_of
 from kvagents.framework import shown
 from kvagents.framework.control import Image, clamp, finite
@@ -57,16 +60,28 @@ class Decision(NamedTuple):
     """The cars and loads whose deadlines have passed in a long outage."""
     imbalance: str = ""
     """The error for readings that contradict each other."""
+    not_followed: Mapping[str, str] = MappingProxyType({})
+    """The errors of the devices that do not follow their orders, by name."""
 
 
 class SiteController:
     """Controls a site. `image` is its first process image, which has the needs of an earlier run.
 
-    The parts that are `on_trial` follow the old controller, so their behaviour raises no error.
+    The parts that are `on_trial` follow the old controller, so their behaviour raises no error. Nor does that of
+    stand-ins, whose readings do not react to setpoints.
     """
 
-    def __init__(self, site: Site, image: Image, wall: float, on_trial: frozenset[str] = frozenset()) -> None:
+    def __init__(
+        self,
+        site: Site,
+        image: Image,
+        wall: float,
+        on_trial: frozenset[str] = frozenset(),
+        *,
+        has_stand_ins: bool = False,
+    ) -> None:
         self.on_trial: Final = on_trial
+        self._has_stand_ins: Final = has_stand_ins
         self._batteries: list[StorageControl] = []
         self._cars: list[CarControl] = []
         self._loads: list[LoadControl] = []
@@ -98,6 +113,7 @@ class SiteController:
         """The meter's last reading, when it first appeared, and the power of battery and PV at that time."""
         self._meter_should_move = False
         self._operator_limits: Final[dict[str, float]] = {}
+        self._trackers: dict[str, Tracker] = {}
         self.configure(site, image, wall)
 
     def configure(self, site: Site, image: Image, wall: float) -> None:
@@ -109,6 +125,7 @@ class SiteController:
         self._cars = [self._car_for(part, image, wall) for part in site.all(Car)]
         self._loads = [self._load_for(part, image, wall) for part in site.all(Load)]
         self._circuits = [self._circuit_for(part) for part in site.all(Circuit)]
+        self._trackers = {part.name: self._trackers.get(part.name) or Tracker() for part in site.parts}
         self._root = self._root.edited(site.grid)
         self._chains = {part.name: site.circuits_of(part) for part in site.parts if isinstance(part, (Car, Load))}
         self._throttling.configure(sum(array.peak for array in self._arrays))
@@ -163,6 +180,7 @@ class SiteController:
         if situation.mode != "off":
             orders += [*self._drive_consumers(situation), *self._curtail(situation)]
         orders = [_held_back(order) if order.part.name in self.on_trial else order for order in orders]
+        not_followed = self._track(situation, orders)
         flows = self._flows(situation)
         self.accounts.add(situation, {car.part.name: (car.power(image), car.is_connected) for car in self._cars})
         for order in orders:
@@ -174,7 +192,7 @@ class SiteController:
             "currency": self._site.currency,
             "plan": self._plan and {"made": moment(self._plan.made), "until": moment(self._plan.until)},
             "flows": {name: None if value is None else round(value) for name, value in flows.items()},
-            "parts": {one.part.name: {"state": one.state, "reason": one.reason, **one.details} for one in orders},
+            "parts": {order.part.name: _explained(order, image, not_followed) for order in orders},
         }
         if self._sun_for_heat.is_offered(situation):
             why[SUN_FOR_HEAT] = True
@@ -193,7 +211,25 @@ class SiteController:
             saved={car.part.name: car.saved() for car in self._cars},
             given_up=frozenset(self._deadlines.given_up),
             imbalance=self._balance.fault,
+            not_followed=not_followed,
         )
+
+    def _track(self, now: Situation, orders: Sequence[Order]) -> dict[str, str]:
+        """Return the errors of the devices that do not follow their orders."""
+        comparisons = {order.part.name: order.comparison for order in orders if self._can_judge(order.part, now)}
+        errors = {}
+        for name, tracker in self._trackers.items():
+            if problem := tracker.step(comparisons.get(name), now.now):
+                errors[name] = f"{name} {problem}"
+        return errors
+
+    def _can_judge(self, part: SiteDevice, now: Situation) -> bool:
+        """Return False if the order rests on a reading that has an error of its own, or does not reach the device."""
+        if self._has_stand_ins or part.name in self.on_trial:
+            return False
+        if isinstance(part, Storage) and part.dc_pv and any(is_lost(array, now) for array in self._arrays):
+            return False
+        return not (isinstance(part, (Storage, Pv)) and self._balance.is_doubtful)
 
     def _plan_fault(self, now: Situation) -> str:
         """Say why the site has fallen back to self-consumption, if it has."""
@@ -439,7 +475,8 @@ class SiteController:
         if feed == math.inf:
             return []
         powers = [self._pv(array, now.image) for array in self._arrays]
-        if now.demand is None or now.grid is None or None in powers:
+        is_blind = now.demand is None or None in powers
+        if is_blind or now.grid is None:
             powers, spare = [0] * len(powers), feed  # safe whatever the house draws
         else:
             battery = now.battery
@@ -450,7 +487,10 @@ class SiteController:
         peak = sum(array.peak for array in self._arrays)
         for array, power in zip(self._arrays, powers, strict=True):
             watts = int(clamp((power or 0) + spare * array.peak / peak, 0, array.peak))
-            orders.append(Order(array, f"up to {watts} W", reason, {array.paths["set.limit"]: watts}, fault=now.blind))
+            setpoints = {array.paths["set.limit"]: watts}
+            # A blind limit is far too low, and an inverter that keeps the feed-in limit by itself need not take it.
+            comparison = None if is_blind else compare_pv(array, now, watts, power or 0)
+            orders.append(Order(array, f"up to {watts} W", reason, setpoints, fault=now.blind, comparison=comparison))
         return orders
 
     def _flows(self, now: Situation) -> dict[str, float | None]:
@@ -486,6 +526,18 @@ def _draw(cars: Sequence[CarControl]) -> tuple[DrawSpan, DrawSpan]:
     """The total draw of these cars, in W and in A per phase."""
     amps = (car.vehicle.span.times(1 / car.watts_per_amp) for car in cars)
     return DrawSpan.total(car.vehicle.span for car in cars), DrawSpan.total(amps)
+
+
+def _explained(order: Order, image: Image, not_followed: Mapping[str, str]) -> dict[str, Any]:
+    """Return a device's row in the entry ``why``. An appliance needs no meter, and has `measured` only with one."""
+    part = order.part
+    row: dict[str, Any] = {"state": order.state, "reason": order.reason, **order.details}
+    if part.key("power") in image or not isinstance(part, Load):
+        power = image.number(part.key("power"))
+        row["measured"] = None if power is None else round(power)
+    if part.name in not_followed:
+        row["problem"] = not_followed[part.name]
+    return row
 
 
 def _held_back(order: Order) -> Order:

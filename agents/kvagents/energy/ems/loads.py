@@ -10,11 +10,13 @@ is *cut short*: its switch is left alone, and an error says so. A person can swi
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from datetime import tzinfo
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple, Self
 
 from kvagents.energy.ems.circuits import Budget
+from kvagents.energy.ems.expectations import TAKES_COMMANDS, compare_stopped_load
 from kvagents.energy.ems.situation import BootClock, Order, Situation, Timer
 from kvagents.energy.site import VOLTAGE, Load
 from kvagents.energy.times import DAY_S, QUARTER_S, moment, next_time, timestamp
@@ -189,10 +191,19 @@ class LoadControl:
 
     def decide(self, now: Situation, budget: Budget, *, is_another_starting: bool = False) -> Order:
         """Start the run when planned, or on PV surplus if there is no plan, and at the latest to meet the deadline."""
+        order = self._decide(now, budget, is_another_starting)
+        if order.setpoints and order.state != "running":
+            return replace(order, comparison=compare_stopped_load(self.part, now))
+        return order
+
+    def _decide(self, now: Situation, budget: Budget, is_another_starting: bool) -> Order:
         if self.running_s(now) is not None:
             if self._switch is _Switch.RELEASED:
                 return self._release(now)
-            return self._order("running", "a run is not interrupted", self._lasting_fault(now))
+            fault = self._lasting_fault(now)
+            if fault and now.image.flag(self.part.key("switch")) is False:
+                fault += f"; {TAKES_COMMANDS}"
+            return self._order("running", "a run is not interrupted", fault)
         self.need = need = self._need(now)
         if need is not None and need.is_cut_short:
             return self._order("idle", "cut short", f"its run was cut short; set {self.part.paths['request']} to false")

@@ -17,16 +17,21 @@ PHRASES: Final = {
     "hold": "hold the charge for later",
     "feed": "feed in instead of charging",
 }
+_BATTERY_STATES: Final = ("driving", "released", "blocked")
 Entry = Mapping[str, Any]
 
 
 def why_lines(why: Entry, zone: tzinfo | None) -> Iterator[str]:
-    """A line for each device, and for a battery the rules of its chain."""
+    """A line for each device with the decision and the reading, and for a battery the rules of its chain."""
     for name, part in why["parts"].items():
-        what = part["state"]
-        if "power" in part:
-            what = _flow(part["power"]) + (f", wanted {_flow(part['wanted'])}" if part["rule"] else "")
+        what = decision_words(part)
+        if part.get("rule"):
+            what += f" (wanted: {flow_words(part['wanted'])})"
+        if "measured" in part:
+            what += f", {_measured_words(part)}"
         yield f"{why['time'].astimezone(zone):%H:%M:%S}  {name}: {what}: {part['reason']}"
+        if "problem" in part:
+            yield f"  problem: {part['problem']}"
         if "rules" in part:
             yield f"  {'RULE':<14}{'ALLOWS W':^18}  {'FROM':<26}AGE"
         for rule in part.get("rules", ()):
@@ -39,8 +44,33 @@ def why_lines(why: Entry, zone: tzinfo | None) -> Iterator[str]:
             yield f"{mark} {rule['rule']:<14}{low:>6} ... {high:<7}  {source:<25} {age}".rstrip()
 
 
-def _flow(power: int) -> str:
-    return f"charge {-power} W" if power < 0 else f"discharge {power} W"
+def decision_words(part: Entry) -> str:
+    """Word the decision about a device, so that nobody takes it for what the device does."""
+    if "power" in part:
+        return f"should {flow_words(part['power'])}"
+    state: str = part["state"]
+    return state if state == "released" else f"should be {state}"
+
+
+def _measured_words(part: Entry) -> str:
+    power = part["measured"]
+    if power is None:
+        return "not measured"
+    return f"measured {measured_flow(power)}" if part["state"] in _BATTERY_STATES else f"measured {power} W"
+
+
+def flow_words(power: float) -> str:
+    """Word a battery's power as an order, such as "charge 3000 W"."""
+    watts = round(power)
+    return f"charge {-watts} W" if watts < 0 else f"discharge {watts} W"
+
+
+def measured_flow(power: float) -> str:
+    """Word a battery's power as a reading, such as "3000 W charging"."""
+    watts = round(power)
+    if not watts:
+        return "0 W"
+    return f"{-watts} W charging" if watts < 0 else f"{watts} W discharging"
 
 
 def plan_lines(plan: Entry, zone: tzinfo | None) -> Iterator[str]:

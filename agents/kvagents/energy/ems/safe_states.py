@@ -24,7 +24,7 @@ def safe_states(site: Site, now: Situation, orders: Sequence[Order]) -> dict[str
         cause = order.reason if order.problem else order.fault
         if order.problem or (cause and cause not in causes):
             causes.add(cause)
-            errors[order.part.name] = f"{order.part.name} {order.state}: {cause}"
+            errors[order.part.name] = f"{order.part.name} {_worded(order.state)}: {cause}"
     if now.mode == "off":
         return errors
     for array in site.all(Pv):
@@ -32,6 +32,11 @@ def safe_states(site: Site, now: Situation, orders: Sequence[Order]) -> dict[str
             errors[array.name] = f"{array.name} counts as 0 W: {fault_of(array, 'power', now.image)}"
     errors[site.grid.name] = "; ".join(_operator_faults(site.grid, now))
     return {name: message for name, message in errors.items() if name not in now.on_trial}
+
+
+def _worded(state: str) -> str:
+    """The agent knows that it has paused or released a device, but not that one runs."""
+    return f"should be {state}" if state.startswith(("running", "charging")) else state
 
 
 def is_lost(array: Pv, now: Situation) -> bool:

@@ -10,6 +10,7 @@ from typing import Any
 
 from kvagents.energy.plan import Advice, Slot
 from kvagents.energy.site import SiteDevice
+from kvagents.energy.tracking import Comparison
 from kvagents.framework.control import Image
 from kvnode.core.path import Path
 
@@ -84,6 +85,8 @@ class Order:
     problem: bool = False
     fault: str = ""
     """The lost reading that has put the device into a safe state."""
+    comparison: Comparison | None = None
+    """The device's reading, and what this order allows it to be. None if that cannot be told."""
 
 
 class Timer:

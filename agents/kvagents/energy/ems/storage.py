@@ -5,9 +5,11 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.energy.ems.estimate import Commands, DrawSpan, reading_age_s
+from kvagents.energy.ems.expectations import Band, BatteryDecision, compare_battery, compare_released_battery
 from kvagents.energy.ems.situation import Order, Situation, Timer, fault_of
 from kvagents.energy.plan import Advice
 from kvagents.energy.site import PHASES, Grid, Storage
@@ -108,6 +110,7 @@ class StorageControl:
         if fault and (self._has_started or image.last(part.key("alarm"))):
             standstill = self._setpoints(now, wanted=0, value=0, low=0, high=0)
             order = self._order(now, "blocked", fault, standstill, problem=True)
+            order = self._compared(order, now, BatteryDecision(0, Band(0, 0)))
         elif now.mode == "off":
             order = self._release(now, "mode off", problem=False)
         elif blind or now.demand is None:
@@ -140,9 +143,19 @@ class StorageControl:
             rule = limit(clamp(wish, advice.low * share, advice.high * share), limits).rule or rule
         reason = advice_reason if rule in (None, "plan") else f"limited by {rule}"
         rules = [self._explained(one, now.image) for one in limits]
-        return self._order(
+        order = self._order(
             now, "driving", reason, setpoints, power=round(value), wanted=round(wanted), rule=rule, rules=rules
         )
+        grid_target = None if "power" in setpoints else setpoints.get("grid", 0)
+        is_forced = advice.action in ("charge", "sell")
+        return self._compared(order, now, BatteryDecision(value, Band(low, high), grid_target, is_forced))
+
+    def _compared(self, order: Order, now: Situation, decision: BatteryDecision) -> Order:
+        """Add the comparison with the reading, unless another controller seems to be the cause of a deviation."""
+        reading = self.power(now.image)
+        if reading is None or self._is_overwritten(now.image):
+            return order
+        return replace(order, comparison=compare_battery(self.part, now, decision, reading))
 
     def _advice(self, now: Situation) -> tuple[Advice, str]:
         """The plan's advice and its reason, corrected for what the plan could not know."""
@@ -230,14 +243,21 @@ class StorageControl:
         """Return control to the inverter. It may have no link to the BMS, so limits below its rating still apply."""
         part = self.part
         setpoints = {}
+        band = None
         most = min(part.max_power, part.phase_max * part.phases)
         allowed = limit(0, [self._bms(now.image), Limit("rating", -most, most)])
         charge, discharge = -allowed.low, allowed.high
         if part.control == "power" and self._has_started:
             setpoints = self._power_setpoints(now, 0)
+            band = Band(-now.pv if part.dc_pv else 0, 0)
         elif part.control != "power" and not self._bms_fault(now.image) and min(charge, discharge) < part.max_power:
             setpoints = {"charge": charge, "discharge": discharge}
-        return self._order(now, "released", reason, setpoints, problem=problem)
+            band = Band(-charge, discharge)
+        order = self._order(now, "released", reason, setpoints, problem=problem)
+        reading = self.power(now.image)
+        if band is None or reading is None:
+            return order
+        return replace(order, comparison=compare_released_battery(part, now, band, reading))
 
     def _order(
         self,
@@ -259,11 +279,13 @@ class StorageControl:
         """Return True while backing off because another controller has been overwriting the setpoints."""
         if now.now < self._retry_at:
             return True
-        is_foreign = now.image.flag(self.part.key("set.contested")) or self._holds_foreign_setpoint(now.image)
-        if self._contested_timer.held_s(bool(is_foreign), now.now) >= CONTESTED_S:
+        if self._contested_timer.held_s(self._is_overwritten(now.image), now.now) >= CONTESTED_S:
             self._retry_at = now.now + RETRY_S
             self._contested_timer = Timer()
         return now.now < self._retry_at
+
+    def _is_overwritten(self, image: Image) -> bool:
+        return image.flag(self.part.key("set.contested")) or self._holds_foreign_setpoint(image)
 
     def _holds_foreign_setpoint(self, image: Image) -> bool:
         """Return True if a read-back matches none of the recent setpoints."""

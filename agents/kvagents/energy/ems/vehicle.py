@@ -38,6 +38,8 @@ class Vehicle:
         """The phases in use, if they are more than the wallbox was meant to offer."""
         self.excess = 0.0
         """The power that it keeps drawing beyond its offer, as under a hold or with a wallbox that does not obey."""
+        self.most_power = math.inf
+        """The most that it may draw on its present offer."""
         self.power: float | None = None
         self.soc: float | None = None
         """The last known charge level."""
@@ -88,6 +90,7 @@ class Vehicle:
         self._notice_forced_phases(now, box_phases)
         watts_per_amp = part.voltage * self.phases_on(box_phases)
         offered = offered_a * watts_per_amp
+        self.most_power = OVERDRAW_FACTOR * offered + OVERDRAW_W
         age_s = reading_age_s(image, part.key("power"))
         if power is None:
             self.span = DrawSpan(measured=0, low=0, high=self._recent_a * watts_per_amp)
@@ -99,7 +102,7 @@ class Vehicle:
         self.is_idle = (self.is_idle or is_unused) and not self.is_charging
         is_below = power < offered - SPARE_A * watts_per_amp
         self.is_holding_back = self._holding_back_timer.held_s(is_below, now.now) >= REACTION_S + age_s
-        is_above = power > OVERDRAW_FACTOR * offered + OVERDRAW_W
+        is_above = power > self.most_power
         is_overdrawing = self._overdrawing_timer.held_s(is_above, now.now) >= REACTION_S + age_s
         self.excess = power - offered if is_overdrawing else 0.0
 

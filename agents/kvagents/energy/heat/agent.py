@@ -102,7 +102,8 @@ class Heat(EnergyKind[Plant, "_Cycle"]):
                 while True:
                     next_cycle = anyio.current_time() + spec.cycle_s
                     if is_connected:
-                        await cycle.run(inputs.image(self.max_ages(wiring.max_ages), wiring.units), SYSTEM.steady())
+                        image = inputs.image(self.max_ages(wiring.max_ages), wiring.units)
+                        await cycle.run(image, SYSTEM.steady(), has_stand_ins=self.is_simulated)
                     await anyio.sleep_until(next_cycle)
 
     def _end(self, cycle: _Cycle, link: Link) -> None:
@@ -165,13 +166,14 @@ class _Cycle:
     def _local(self) -> float:
         return self._link.wall().astimezone(self._plant.zone).replace(tzinfo=UTC).timestamp()
 
-    async def run(self, image: Image, now: float) -> None:
+    async def run(self, image: Image, now: float, *, has_stand_ins: bool = False) -> None:
         plant = self._plant
         controller = self._controller
         wall = self._link.wall().timestamp()
         inputs = self._wiring.read(image, wall)
         held = (part for part in plant.parts if any(map(self._link.is_held_back, part.writes.values())))
         inputs.on_trial = frozenset(part.name for part in held)
+        inputs.has_stand_ins = has_stand_ins
         lacks_time = inputs.mode == "auto" and not SYSTEM.is_set()
         if lacks_time:
             inputs.mode = "day"

@@ -253,7 +253,10 @@ class HeatController:
         setpoints = one.setpoints(readings, outlet, load, dt)
         if source.fuel is None and self.layers and self.water and "water" in setpoints:
             setpoints["water"] = one.water_valve(readings, self.water.temp, dt)
-        return guard(source, readings, setpoints)
+        setpoints = guard(source, readings, setpoints)
+        is_judged = source.name not in inputs.on_trial and not inputs.has_stand_ins
+        one.tracker.step(one.compare(inputs.parts[source.name], setpoints) if is_judged else None, self.now)
+        return setpoints
 
     def _job(self, one: Sequencer, readings: Readings, inputs: Inputs) -> str:
         """The highest-priority demand that this source should serve."""

@@ -42,6 +42,8 @@ class Inputs:
     has_spare_sun: bool = False
     on_trial: frozenset[str] = frozenset()
     """The parts whose commands a trial holds back. What they do is the old controller's doing, and teaches nothing."""
+    has_stand_ins: bool = False
+    """True if the readings come from stand-ins, which do not react to setpoints."""
 
 
 def plausible(signal: str, value: object) -> float | None:

@@ -9,11 +9,14 @@ from kvagents.energy.heat.config import Source
 from kvagents.energy.heat.inputs import Readings, Setpoints
 from kvagents.energy.heat.manual import Manual
 from kvagents.energy.times import HOUR_S
+from kvagents.energy.tracking import Comparison, Tracker
 from kvagents.framework.control import Gains, Pid, clamp
 
 FIRING: Final = frozenset(("wait_power", "wait_temp", "run", "ice"))
 IDLE: Final = frozenset(("off", "wait_time"))
 RUNNING_W: Final = 200
+STANDBY_W: Final = 500
+"""A source that is off may take this much for its pumps and its crankcase heater."""
 PELLETS_WARM: Final = 55
 PELLETS_COOL: Final = 62
 TAKEOVER_S: Final = 6 * HOUR_S
@@ -64,6 +67,7 @@ class Sequencer:
     def __init__(self, source: Source, now: float) -> None:
         self.source = source
         self.manual: Final = Manual()
+        self.tracker: Final = Tracker()
         self.state = "off"
         self.since = self._pumping_since = self._fired = now
         self.stopped = self.failed = -math.inf
@@ -200,6 +204,29 @@ class Sequencer:
         if self.source.fuel == "pellets" and out < PELLETS_COOL:
             return True
         return self.source.fuel != "pellets" if inlet is None else out - inlet < 3
+
+    def compare(self, readings: Readings, setpoints: Setpoints) -> Comparison | None:
+        """Compare a resting source with its setpoints. The states' time-outs notice one that does too little."""
+        if self.state not in IDLE or self.manual.is_active:
+            return None
+        power = readings.get("power") or 0
+        if power > STANDBY_W:
+            return Comparison(
+                reading=power,
+                high=STANDBY_W,
+                decided="stay off",
+                measured=f"measured {power:.0f} W",
+                remedy="check its relay, the frost thermostat, and its own programs for heating and hot water",
+            )
+        if readings.get("pump") and not setpoints["pump"]:
+            return Comparison(
+                reading=1,
+                high=0,
+                decided="stop its pump",
+                measured="the pump stayed on",
+                remedy="check the pump's relay and its agent, and look at kv holds",
+            )
+        return None
 
     def water_valve(self, readings: Readings, water: float | None, dt: float) -> bool:
         """The valve of a heat pump with a buffer. It stays on the buffer while the outlet would cool the hot `water`.

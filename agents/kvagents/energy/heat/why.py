@@ -23,7 +23,7 @@ _DOING: Final = {
     "wait_flow": "waits for flow",
     "wait_power": "starts",
     "wait_temp": "warms up",
-    "run": "runs at {load} %",
+    "run": "is set to run at {load} %",
     "ice": "defrosts",
     "down": "cools down",
 }
@@ -90,12 +90,12 @@ def explain(
         for name, row in parts.items()
         if row.get("state") in _DOING
     ]
-    active += [f"{name} is {parts[name]['state']}: {parts[name]['reason']}" for name in controller.sg_ready]
+    active += [f"{name} is set to {parts[name]['state']}: {parts[name]['reason']}" for name in controller.sg_ready]
     lead = parts[controller.lead.source.name] if controller.lead else next(iter(parts.values()))
     return {
         "time": moment(wall),
         "mode": inputs.mode,
-        "summary": "; ".join(active) or f"no source runs: {lead['reason']}",
+        "summary": "; ".join(active) or f"no source is set to run: {lead['reason']}",
         "outside": inputs.outside,
         "problem": f"no usable reading at {controller.plant.reads['outside']}" if inputs.outside is None else "",
         "parts": list(parts.values()),
@@ -107,7 +107,13 @@ def _clock(controller: HeatController, time: float) -> str:
 
 
 def _by_hand(controller: HeatController, manual: Manual) -> str:
-    return f"switched by hand, left alone until {_clock(controller, manual.until)}" if manual.is_active else ""
+    if not manual.is_active:
+        return ""
+    verdict = f"switched by hand, left alone until {_clock(controller, manual.until)}"
+    if manual.found is None:
+        return verdict
+    told, found = ("off", "on") if manual.found else ("on", "off")
+    return f"was told to be {told}, but read {found}, so it counts as {verdict}; if nobody did that, check its relay"
 
 
 def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: float) -> dict[str, Any]:
@@ -138,7 +144,7 @@ def _source_problem(sequencer: Sequencer, job: str) -> str:
         return NO_HEAT
     if sequencer.is_interrupted and job != "trial":
         return "shut down, because its setpoints did not reach it for a while"
-    return sequencer.error
+    return sequencer.tracker.problem or sequencer.error
 
 
 def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs) -> str:

@@ -10,6 +10,7 @@ import { sitePast } from "./past.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
 const ACTIONS = { charge: "Charge from the grid", sell: "Sell from the battery", hold: "Hold the charge", feed: "Feed in first" };
+const BATTERY_STATES = ["driving", "released", "blocked"];
 const [SITES, TODAY] = ["agent.ems.", ".accounts.today"];
 const MOST_METERS = 200;
 const STALE_MS = 30_000;
@@ -56,6 +57,15 @@ export default function energy(kv) {
   const clock = (/** @type {number} */ time) => `${values.weekday(time)} ${values.clock(time)}`;
   const kw = (/** @type {number} */ watts) => power(kv, watts);
   const price = (/** @type {number} */ value) => values.number(value, 2);
+
+  /** @param {number | null} watts */
+  function batteryFlow(watts) {
+    if (watts === null || Math.abs(watts) < IDLE_W) return kw(watts);
+    return `${kw(watts)}, ${watts < 0 ? t("charging") : t("discharging")}`;
+  }
+
+  /** The devices that do not follow the decisions. @param {Entry} why */
+  const problems = (why) => Object.values(why.parts).map(({ problem }) => (problem ? html`<p class="notice bad">${problem}</p>` : nothing));
 
   /** The configured sites. A user who may not read the configuration finds them by their accounts. */
   function sites() {
@@ -120,13 +130,16 @@ export default function energy(kv) {
 
   /** @param {[string, Entry]} entry */
   function reason([name, part]) {
-    const tone = part.state === "blocked" ? "bad" : part.state === "released" ? "warn" : "good";
+    const tone = part.problem || part.state === "blocked" ? "bad" : part.state === "released" ? "warn" : "good";
     const row = (/** @type {Entry} */ rule) => html`<tr class=${rule.rule === part.rule ? "decides" : ""}>
       <td>${rule.rule}${rule.rule === part.rule ? ` (${t("decides")})` : ""}</td>
       <td>${t("{low} to {high}", { low: rule.low ?? t("any"), high: rule.high ?? t("any") })}</td>
       <td>${rule.from ? `${rule.from}, ${t("{age} old", { age: `${rule.age} s` })}` : ""}</td>
     </tr>`;
-    return html`<p><strong>${name}</strong> <span class="tag ${tone}">${t(part.state)}</span> ${part.reason}</p>
+    const words = BATTERY_STATES.includes(part.state) ? batteryFlow : kw;
+    const decided = "power" in part ? batteryFlow(part.power) : t(part.state);
+    return html`<p><strong>${name}</strong> ${t("Decided")}: <span class="tag ${tone}">${decided}</span> ${part.reason}</p>
+      ${"measured" in part ? html`<p class="quiet">${t("Measured")}: ${words(part.measured)}</p>` : nothing}
       ${part.rules
         ? html`<details><summary>${t("Rules for {name}", { name })}</summary><table>
             <thead><tr><th>${t("Rule")}</th><th>${t("Allows (W)")}</th><th>${t("Input")}</th></tr></thead>
@@ -175,7 +188,7 @@ export default function energy(kv) {
     const why = state.whole(`${dest}.why`);
     const isLive = why?.flows && live.now() - ms(why.time) < STALE_MS;
     return html`${all.length > 1 ? html`<h2>${name}</h2>` : nothing}
-      ${isLive ? html`${flows(why)}${carsOf(why).map(([name, part]) => carCard(kv, name, part))}` : html`<p class="notice">${t("No decision in the last 30 seconds. Check that the ems agent is running.")}</p>`}
+      ${isLive ? html`${problems(why)}${flows(why)}${carsOf(why).map(([name, part]) => carCard(kv, name, part))}` : html`<p class="notice">${t("No decision in the last 30 seconds. Check that the ems agent is running.")}</p>`}
       ${accountsTable(kv, ["today", "this_month"].map((period) => state.whole(`${dest}.accounts.${period}`)))}
       ${past.days(dest)} ${past.sessions(dest, carsOf(why).map(([car]) => car))}
       ${isLive ? html`<section class="card"><h2>${t("Why")}</h2>${Object.entries(why.parts).map(reason)}${modes(dest)}</section>` : nothing}

@@ -11,7 +11,9 @@ from typing import ClassVar, Final
 import anyio
 
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.pid.loop import Loop, PidLoop, read_loop
+from kvagents.energy.outputs import Conditions
+from kvagents.energy.pid.loop import Loop, PidLoop, compare_output, read_loop
+from kvagents.energy.tracking import NOT_FOLLOWED, Tracker
 from kvagents.framework import (
     READS,
     WRITES,
@@ -28,6 +30,7 @@ from kvagents.framework import (
 )
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
+from kvnode.model.outcomes import Outcome, Result
 from kvnode.model.sources import Quality
 
 EXAMPLE: Final = '{"input": "home.bath.temp", "goal": 22, "output": "home.bath.valve", "kp": 20, "ki": 0.01}'
@@ -108,6 +111,13 @@ def _reaches_device(loop: Loop, inputs: Inputs, link: Link) -> bool:
     return link.kv.is_connected and not is_lost and not link.is_held_back(loop.output)
 
 
+def _should_follow(inputs: Inputs, results: Mapping[Path, Result] | None) -> bool:
+    """Return True if the output is a device that is not held, and whose agent reports no failure itself."""
+    if results is None or inputs.point("output").source is None:
+        return False
+    return not any(result.outcome in (Outcome.OVERRULED, Outcome.FAILED) for result in results.values())
+
+
 def _reason(loop: Loop, inputs: Inputs, path: Path) -> str | None:
     if path != loop.output:
         return None
@@ -131,6 +141,8 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
     saved_output = math.inf
     move_saved_at = -math.inf
     is_driving = controller.stepped_at is not None
+    tracker = Tracker()
+    conditions = Conditions(link)
     while True:
         now = anyio.current_time()
         image = inputs.image(max_ages, _units(inputs))
@@ -138,6 +150,7 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
         controller.stepped_at = now
         # What follows a command that does not arrive is not its effect, so a copy takes that step.
         stepped = controller if _reaches_device(loop, inputs, link) else deepcopy(controller)
+        comparison = None
         try:
             output = round(stepped.step(image, dt_s), loop.digits or None)
         except Failed as error:
@@ -147,8 +160,12 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
         else:
             link.works(link.path / "input")
             turn = Turn.from_value(image.value("turn"))
-            await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
+            results = await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
             is_driving = True
+            if stepped is controller and _should_follow(inputs, results):
+                comparison = compare_output(loop, image, output)
+        problem = tracker.step(comparison, now)
+        conditions.report(NOT_FOLLOWED, problem and f"{loop.output} {problem}")
         is_due = now >= saved_at + SAVE_EVERY_S
         has_moved = abs(controller.pid.output - saved_output) >= SAVE_MOVE * (loop.high - loop.low)
         is_move_due = has_moved and now >= move_saved_at + lease_s

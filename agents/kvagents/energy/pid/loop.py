@@ -9,10 +9,17 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.energy.settings import path_of, required
+from kvagents.energy.tracking import Comparison
 from kvagents.framework import AttributeProblem, Config, Failed
 from kvagents.framework.control import Gains, Image, Pid, clamp, finite
 from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
+
+TOLERANCE: Final = 0.1
+PROGRESS: Final = 0.01
+"""Shares of the output's range: how far the device may be off, and the least that a slow one moves in a minute."""
+SLEEP_S: Final = 900.0
+"""A valve on batteries may sleep for this long before it takes a command."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +67,24 @@ def read_loop(config: Config, path: Path) -> Loop | None:
         raise AttributeProblem("interval", "must be at most 10 s for an output with a turn")
     inputs["output"] = output
     return Loop(inputs, goal, output, turn, gains, low, high, given.get("digits", 2), interval_s, max_age_s)
+
+
+def compare_output(loop: Loop, image: Image, output: float) -> Comparison | None:
+    """Compare the device's reading with the output in force."""
+    reading = image.number("output")
+    if reading is None:
+        return None
+    span = loop.high - loop.low
+    return Comparison(
+        reading=reading,
+        low=output - TOLERANCE * span,
+        high=output + TOLERANCE * span,
+        decided=f"go to {output:g}",
+        measured=f"reported {reading:g}",
+        remedy="check the device and its agent; if it has limits of its own, set min and max to match",
+        age_s=min(image.age_s("output") or 0, SLEEP_S),
+        progress=PROGRESS * span,
+    )
 
 
 class PidLoop:

@@ -32,12 +32,21 @@ def test_why(ems, node):
     rig.run({"plan": plan(battery=0, value=0.31)})
     write(node.address, {"home.energy.why": rig.decision.why})
     lines = ems("why home").out.splitlines()
-    assert (
-        lines[0]
-        == "20:00:00  battery: discharge 0 W, wanted discharge 1000 W: plan holds (stored 0.31, grid 0.20 per kWh)"
+    assert lines[0] == (
+        "20:00:00  battery: should discharge 0 W (wanted: discharge 1000 W), measured 0 W: "
+        "plan holds (stored 0.31, grid 0.20 per kWh)"
     )
     assert "> plan             any ... 0        made 20:00, until 22:00" in lines
     assert ems("why home --format json").json["parts"]["battery"]["rule"] == "plan"
+
+
+def test_why_shows_a_reading_that_contradicts_the_decision(ems, node):
+    rig = Rig()
+    rig.run({"battery/power": -3000, "grid/power": 3500}, 70)
+    write(node.address, {"home.energy.why": rig.decision.why})
+    decision, problem, *_ = ems("why home").out.splitlines()
+    assert "battery: should discharge 500 W, measured 3000 W charging: self-consumption" in decision
+    assert problem.startswith("  problem: battery was told to discharge 500 W, but measured 3000 W charging; enable")
 
 
 def test_plan(ems, node):

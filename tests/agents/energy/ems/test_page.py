@@ -31,6 +31,7 @@ def test_it_shows_flows_plan_and_reasons_and_sets_the_mode(tab, web, node):
         f"home.energy.accounts.day.{start:%Y-%m-%d}": {"accounts": {"pv": {"energy": 18}, "export": {"energy": 6}}},
         f"home.energy.sessions.zoe.{start:%Y-%m-%dT%H%M}": session,
     }
+    why["parts"]["battery"] |= {"measured": 1200, "problem": "battery was told to <i>charge</i>"}
     write(node.address, past | {"home.energy.why": why, "home.energy.plan": outlook})
     page.reload()
     expect(page.get_by_role("button", name="Solar 18.0 kWh, Fed in 6.0 kWh")).to_be_visible()
@@ -38,6 +39,8 @@ def test_it_shows_flows_plan_and_reasons_and_sets_the_mode(tab, web, node):
     tab.press(page.get_by_text("Rules for battery"), "Enter")
     for text in ("3.6 kW", "plan (decides)", "Charge from the grid", "<b>car</b> misses 2 kWh"):
         expect(page.get_by_text(text).first).to_be_visible()
+    for text in ("battery Decided: 3.0 kW, charging", "Measured: 1.2 kW, discharging", "told to <i>charge</i>"):
+        expect(page.get_by_text(text)).to_be_visible()
     expect(page.locator(".flow ul").last).to_contain_text("Battery")
     expect(page.locator("figure.buy .axis span")).to_have_text([re.compile(r"^([A-Z][a-z]{2}|12:00)$")] * 4)
     tab.press(page.get_by_role("button", name="Hold"), "Enter")

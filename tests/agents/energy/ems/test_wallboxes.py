@@ -24,9 +24,10 @@ def test_a_car_that_ignores_its_offer_is_reported_and_the_others_give_way(mode):
     assert max(one.grid for one in loop.run(100)) <= 15_100
     assert loop.offer() == 8.9
     assert "more than it is offered" in loop.why("van")
+    assert list(loop.decision.not_followed) == ["van"]
     cars["van"].held = None
     loop.run(60)
-    assert (loop.offer(), any(order.problem for order in loop.decision.orders)) == (16, False)
+    assert (loop.offer(), loop.decision.not_followed) == (16, {})
 
 
 @pytest.mark.parametrize("reports_currents", [True, False])

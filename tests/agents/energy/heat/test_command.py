@@ -32,7 +32,7 @@ def kv(kv_here, node, write):
 def test_why_and_status(kv, write):
     desk = Desk().buffer(39.5).run(60)
     write(desk.why())
-    assert kv("heat why home").out.startswith("12:01:00  pump runs at 45 %: rooms want 39.2 °C, buffer 39.5\n")
+    assert kv("heat why home").out.startswith("12:01:00  pump is set to run at 45 %: rooms want 39.2 °C, buffer 39.5\n")
     status = kv("heat status home")
     assert status.code == 0
     assert "Mon 12:01  out 40.0 °C, in 35.0 °C, 1 start today" in status.out

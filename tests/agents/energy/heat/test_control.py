@@ -219,7 +219,10 @@ def test_devices_switched_off_by_hand_are_left_alone():
     desk.read["pump"]["on"] = desk.read["rooms"]["pump"] = False
     assert desk.run(2 * MINUTE).jobs() == ["manual", "rooms"]
     assert "pump" not in desk.set["rooms"]
-    assert desk.why("rooms")["problem"] == "switched by hand, left alone until 14:01"
+    assert desk.why("rooms")["problem"] == (
+        "was told to be on, but read off, so it counts as switched by hand, left alone until 14:01; "
+        "if nobody did that, check its relay"
+    )
 
 
 def test_sg_ready_follows_the_plan_within_its_limits():

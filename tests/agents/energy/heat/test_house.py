@@ -45,7 +45,7 @@ def test_a_day_stays_warm_although_the_heat_pump_fails():
         simulation.house.heaters["pump"].is_blocked = second >= 17 * HOUR
         simulation.run(10)
     text = "\n".join(summaries)
-    assert text.index("pump runs") < text.index("no flow") < text.rindex("pellet runs")
+    assert text.index("pump is set to run") < text.index("no flow") < text.rindex("pellet is set to run")
     assert simulation.result().cold_room_h == 0
 
 

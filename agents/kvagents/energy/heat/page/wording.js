@@ -51,7 +51,7 @@ export function nameOf({ t, values, paths }, part, parts) {
 
 export function stateOf({ t }, part) {
   if (!SOURCES.includes(part.type)) return part.state === "on" ? t("wants heat") : t("needs no heat");
-  return part.state === "run" ? t("running at {load} %", part.set) : t(STATES[part.state] ?? part.state);
+  return part.state === "run" ? t("set to {load} %", part.set) : t(STATES[part.state] ?? part.state);
 }
 
 export function purposeOf({ t }, source) {
