@@ -91,6 +91,8 @@ class Checker:
         for key in value:
             if key not in properties:
                 hint = did_you_mean(str(key), properties) or f"; known are {', '.join(sorted(properties))}"
+                if own_word := self._schema.get("x-instead", {}).get(key):
+                    hint = f"; did you mean {own_word}?"
                 yield Problem(path, f"unknown key{hint}", str(key))
         plain = {key: _plain(item) for key, item in value.items() if key in properties}
         if all(conforms(item, self._rules[key]) for key, item in plain.items()):

@@ -21,6 +21,7 @@ from kvagents.rules.parsing.gestures import read_gesture
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, SUN_NAMES, TIME_NAMES, Aggregate, Edge, Rule, Step, Write
 from kvagents.rules.parsing.rule import Send as Send
+from kvagents.rules.parsing.slips import wrong_key
 from kvagents.rules.parsing.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
 from kvnode.data.text.times import aware_time
@@ -47,7 +48,20 @@ def read_rule(config: Config, path: Path) -> Rule | None:
     own = config.own(path)
     if path == config.root or not is_rule(own):
         return None
-    return _Reader(config, path, own).read()
+    try:
+        return _Reader(config, path, own).read()
+    except AttributeProblem as problem:
+        raise _as_slip(problem, own) or problem from None
+
+
+def _as_slip(problem: AttributeProblem, own: Mapping[str, Any]) -> AttributeProblem | None:
+    """Return a better message if the cause that has failed belongs under another key."""
+    key = problem.key
+    if key not in own or key not in ("while", "during", "when", "at"):
+        return None
+    texts = (item for item in as_list(own[key]) if isinstance(item, str))
+    advice = next(filter(None, (wrong_key(key, text) for text in texts)), None)
+    return None if advice is None else AttributeProblem(key, advice)
 
 
 class _Reader:
@@ -123,6 +137,8 @@ class _Reader:
 
     def _check_cause(self) -> None:
         found = [key for key in CAUSES if key in self._own]
+        if not found and "if" in self._own:
+            raise AttributeProblem("if", "the rule has no cause: use while in place of if, or add when or at")
         if not found:
             raise AttributeProblem("do", "the rule has no cause: add while, during, when or at")
         if len(found) > 1 and set(found) not in ({"while", "during"}, {"when", "at"}):
@@ -244,7 +260,9 @@ class _Reader:
             return None
         path = self._names.inputs[found["name"]] = self._names.reading("at", found["name"])
         if self._names.domain(path).type not in (None, "text", "time"):
-            raise AttributeProblem("at", f"{path} is not a time: give it the kind time_of_day")
+            raise AttributeProblem(
+                "at", f"{path} is not a time: give it the kind time_of_day, or use when in place of at"
+            )
         offset_s = read_seconds({"at": found["offset"] or 0}, "at")
         if offset_s > MAX_OFFSET_S:
             raise AttributeProblem("at", "the offset must be at most a day")

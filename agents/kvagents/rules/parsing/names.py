@@ -29,6 +29,7 @@ from kvagents.rules.parsing.rule import (
     Found,
     Rule,
 )
+from kvagents.rules.parsing.slips import wrong_key
 from kvnode.core.path import Path
 from kvnode.model.device_model import Device
 from kvnode.model.device_model.lookup import commanded_parts
@@ -244,11 +245,20 @@ class Names:
     def _checked(self, key: str, name: str, path: Path) -> Path:
         """Return the value that is read for a path, and report it if it is a part that its device lacks."""
         main = self.catalogue.main_of(path)
-        if mistake := self.missing_part(name) or self.catalogue.missing_part(main):
+        if mistake := self._slip(key, name, main) or self.missing_part(name) or self.catalogue.missing_part(main):
             self.report(key, mistake)
         else:
             self.note(key, main)
         return main
+
+    def _slip(self, key: str, name: str, path: Path) -> str | None:
+        """Explain an item of ``when`` that is valid as a path, but is meant as a condition or a time."""
+        if key != "when" or name.isidentifier() or path in self.catalogue:
+            return None
+        return wrong_key(key, name, self._is_value)
+
+    def _is_value(self, name: str) -> bool:
+        return self.is_known(name) or self.catalogue.main_of(Path(tuple(name.split(".")))) in self.catalogue
 
     def _ambiguous(self, key: str, name: str, matches: Sequence[Match]) -> AttributeProblem:
         assert self._room is not None
@@ -295,6 +305,7 @@ class Names:
             and self._room.has_hardware
             and path not in self.catalogue
             and not self.missing_part(name)
+            and not self._slip(key, name, path)
         ):
             self.report(key, self._room.lacks(name), UNMATCHED)
         return path
