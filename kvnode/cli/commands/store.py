@@ -136,12 +136,11 @@ async def check(console: Console, file: str | None, data: str | None) -> Exit:
 def _show(out: Output, report: CheckReport, *, backup: bool) -> None:
     schema = "?" if report.schema is None else report.schema
     size = size_text(report.bytes + report.log_bytes)
-    out.line(
-        printable(
-            f"{report.file}: schema {schema}, {counted(report.entries, 'entry', 'entries')}, "
-            f"{counted(report.versions, 'version')}, {counted(report.incarnations, 'incarnation')}, {size}"
-        )
-    )
+    counts = [counted(report.entries, "entry", "entries")]
+    for count, noun in ((report.versions, "version"), (report.incarnations, "incarnation")):
+        if count:
+            counts.append(counted(count, noun))
+    out.line(printable(f"{report.file}: schema {schema}, {', '.join(counts)}, {size}"))
     if report.findings:
         table = Table(out, ("LEVEL", "ABOUT", "PATH", "FINDING"))
         for finding in report.findings:
