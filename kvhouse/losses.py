@@ -18,7 +18,7 @@ from kvagents.framework import values_below
 from kvagents.framework.planning.use import Tie
 from kvagents.framework.running.survey import Survey, survey
 from kvagents.mqtt.adoption.gateways import HOME_ASSISTANT, KNOWN_CLIENTS
-from kvhouse.files.placing import needs_a_host
+from kvhouse.files.placing import needs_a_host, runs_beside_devices
 from kvhouse.gateways import Whereabouts, counted_as, find_gateways, read_whereabouts, users_by_topic
 from kvhouse.host.agreeing import options_in
 from kvhouse.host.hosts import PORTS, root_of
@@ -108,12 +108,18 @@ class Outlook:
                 remedy = f"start {' or '.join(others)}"
             elif needs_a_host(self._found, root):
                 remedy = "an agent for attached hardware or local programs cannot move to another host"
+            elif runs_beside_devices(self._found, root, host, self._only_on(host)):
+                remedy = "nothing to do, since the devices that it serves stop with that host anyway"
             else:
-                remedy = "to let an agent move, list it under another host too"
+                remedy = f"to let an agent move, list it under both {host} and another host"
             own = counted_as(self._found, agent, self._found.plans[root].points)
             by_remedy.setdefault(remedy, []).append(str(own) if own.devices else agent)
         for remedy, names in by_remedy.items():
             yield Loss(tuple(names), Cause.PINNED, remedy)
+
+    def _only_on(self, host: str) -> set[Path]:
+        elsewhere = {agent for other, agents in self._placement.items() if other != host for agent in agents}
+        return {root_of(agent) for agent in self._placement[host] if agent not in elsewhere}
 
     def _lacks(self, host: str, program: str) -> bool:
         return program in self._known.lacking.get(host, ())

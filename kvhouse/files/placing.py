@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from kvagents.framework.planning.use import WRITES, Role, Tie
@@ -88,6 +88,21 @@ def _as_enabled(path: Path, entry: Any) -> Any:
 def needs_a_host(found: Survey, root: Path) -> bool:
     """Return True if an agent cannot move. A port on which it is dialled does not count: any host can open that."""
     return root in found.kinds and Tie.HOST in found.ties(root) and found.kinds[root].tie is not Tie.DIALLED
+
+
+def runs_beside_devices(found: Survey, root: Path, host: str, pinned: Collection[Path]) -> bool:
+    """Return True if a controller would be of no use on another host. `pinned` are the agents that only `host` runs.
+
+    That holds if it commands only their devices. The rules that were moved to a host may instead follow its sensors.
+    """
+    if root not in found.kinds or found.kinds[root].role is not Role.CONTROLLER:
+        return False
+    outputs = _outputs(found)
+    if any(Path(found.points[point].config[:3]) not in pinned for point in outputs[root]):
+        return False
+    if root.parent != HOUSE_RULES.parent:
+        return bool(outputs[root])
+    return root[2] == host or all(outputs[Path(rule[:4])] for rule in found.plans[root].plan.bindings)
 
 
 def _outputs(found: Survey) -> defaultdict[Path, set[Path]]:

@@ -32,7 +32,7 @@ from kvhouse.planning import applying, roster
 from kvhouse.programs.launching import BadOption, node_settings, option_texts
 from kvhouse.runtime.units import STEWARD, unit_of
 from kvnode.cli.connecting.address import is_served
-from kvnode.cli.errors import CliError
+from kvnode.cli.errors import CliError, usage
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.node.diagnosis.needs import needs_of_node
@@ -107,7 +107,12 @@ def _saved_hosts() -> Iterator[tuple[Layout, Settings]]:
 
 def _of_files(folder: FilePath, saved: Settings | None, *, is_user: bool) -> list[ProgramNeeds]:
     house = applying.load(folder)
-    host = choose_host(house, None if saved is None else saved.name)
+    try:
+        host = choose_host(house, None if saved is None else saved.name)
+    except CliError:  # its advice names an option that the doctor lacks
+        hosts = ", ".join(house.hosts)
+        way = "start it with kv up --host NAME first, and then run kv doctor"
+        raise usage(f"cannot tell which of the house's hosts this machine is ({hosts}); {way}") from None
     layout = Layout.of(host.name, os.environ, user=is_user)
     settings = usable(Settings.of(house, host, folder).after(saved), layout)
     programs = lineup(settings, layout, roster.placement(house)[host.name])

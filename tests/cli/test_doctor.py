@@ -197,3 +197,26 @@ def test_an_acknowledged_error_is_no_problem_until_it_recurs(kv: Kv, fake: FakeC
     assert DISK["what"] in content.out
     fail(began + timedelta(days=1))
     assert kv("doctor").code == 1
+
+
+@pytest.mark.parametrize(
+    ("hosts", "is_linked", "remedy"),
+    [
+        ({"attic": [], "cabin": ["pid/house"]}, False, "start or reconnect the host cabin, which then runs it"),
+        ({"attic": [], "cabin": ["pid/house"]}, True, "cabin should be running it; run kv doctor there"),
+        (None, False, "start or reconnect its host cabin; if that is gone for good, start it here with kv agent run"),
+        (None, True, "start it on cabin with kv agent run pid house"),
+    ],
+)
+def test_a_stopped_agent_is_not_advised_to_be_deleted(kv, fake, node, monkeypatch, hosts, is_linked, remedy) -> None:
+    async def status() -> dict[str, Any]:
+        return {"peers": [{"name": "cabin", "state": "linked" if is_linked else "waiting", "reachable": is_linked}]}
+
+    monkeypatch.setattr(fake, "status", status)
+    stopped_there = reading("@.status.agent.pid.house", {"state": "stopped"}, inc=f"cabin~{'0' * 16}")
+    fake.put(reading("agent.pid.house", {}), stopped_there)
+    if hosts:
+        fake.put(reading("@.house", {"format": 1, "entries": {}, "hosts": hosts}))
+    said = " ".join(kv("doctor").out.split())
+    assert f"pid/house is stopped {remedy}" in said
+    assert "delete" not in said

@@ -195,3 +195,33 @@ def test_a_stored_report_with_gateways_keeps_its_meaning() -> None:
     (finding,) = of_losses({"attic": report.what_stops()})
     assert finding.severity == "info"
     assert finding.what == "without attic, Zigbee2MQTT (with 23 devices and 1 rule) stops, because it runs there"
+
+
+CABIN = """
+hosts: {attic: {}, cellar: {}, cabin: {lead: false, modbus: {}, %s}}
+agents:
+  modbus: {host: 192.0.2.30}
+  knx: {host: 192.0.2.20}
+  pid.house.valve: {input: home.temp, goal: 20, output: %s, kp: 1}
+values:
+  cabin.heater: {kind: switch, set: true, modbus: {register: 0, register_type: coil}}
+  cabin.valve: {kind: percent, set: true, modbus: {register: 1}}
+  home.valve: {kind: percent, set: true, knx: {address: 1/0/2}}
+  home.lamp: {kind: light, set: true, knx: {address: 1/0/1}}
+  home.temp: {kind: temperature}
+rules:
+  frost: {while: home.temp < 5, do: {cabin.heater: true}}
+  lamp: {while: home.temp < 5, do: {home.lamp: true}}
+"""
+
+
+@pytest.mark.parametrize(
+    ("listed", "valve", "remedy"),
+    [("", "cabin.valve", "nothing to do"), ("pid: {}", "home.valve", "list it under both cabin and another host")],
+)
+def test_a_controller_beside_its_devices_is_not_advised_to_move(listed: str, valve: str, remedy: str) -> None:
+    checked = check(compile_house(merge({"house.yaml": CABIN % (listed, valve)})))
+    outlook = Outlook(checked.survey, hosts_record(checked.house), Whereabouts(hosts={}))
+    remedies = {name: loss.remedy for loss in outlook.losses("cabin") for name in loss.names}
+    assert "nothing to do" in remedies["rules/cabin"]
+    assert remedy in remedies["pid/house"]

@@ -4,27 +4,24 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from kvnode.cli.checks.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
 from kvnode.cli.commands.doctor_grants import grant_findings
+from kvnode.cli.commands.doctor_unread import unread_configurations
 from kvnode.client import Refused
 from kvnode.client.house import how_to_apply_files, how_to_update_files
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
-from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.data.text.plural import counted
-from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.times import age
 from kvnode.model.applied import RECORD
 from kvnode.model.health import HEALTH, PROGRAM_FAILED, HostHealth
 from kvnode.model.holds import Decision, far_rules
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.own_files import OwnFiles
-from kvnode.model.sources import STATUS, is_device_status, state_of
 from kvnode.security.statements import SETTING
-from kvnode.service.installation import Installation
 
 if TYPE_CHECKING:
     from kvnode.client import Client
@@ -64,7 +61,7 @@ async def _missing_hosts(client: Client) -> AsyncIterator[Finding]:
     if not nodes.isdisjoint(hosts):  # otherwise kv up does not run this house, or the user may not see the nodes
         for host in sorted(set(hosts) - nodes):
             way = f"run kv up there, with the file from kv apply --invite {host}; or remove it from the house's files"
-            yield "warning", "peers", f"the house's host {host} has not joined, so it cannot take over", way
+            yield "warning", "peers", f"the house's host {host} has not joined or was removed, so it runs nothing", way
 
 
 async def _stale_files(client: Client) -> AsyncIterator[Finding]:
@@ -163,33 +160,8 @@ def _is_told_by_node(place: Path, record: ErrorRecord, node: str) -> bool:
 
 
 async def _unread(client: Client) -> AsyncIterator[Finding]:
-    now = datetime.now(UTC)
-    states: dict[tuple[Any, ...], set[str]] = {}
-    hosts: dict[tuple[Any, ...], str] = {}
-    async with client.tree(STATUS) as rows:
-        async for row in rows:
-            if not is_device_status(row.path, row.value):
-                states.setdefault(row.path[len(STATUS) :][:2], set()).add(state_of(row.value, now))
-                hosts[row.path[len(STATUS) :][:2]] = row.node
-    kinds = {entry.name for entry in installed(AGENTS)}
-    for below in await client.children(_CONFIGURATION):
-        kind = str(below.path[-1])
-        for child in await client.children(below.path):
-            name, found = child.path[-1], states.get(child.path[1:], set())
-            if "running" in found:
-                continue
-            what = "has stopped reporting" if "lost" in found else "is stopped" if found else "has never run"
-            start = Installation.of_this_host().how_to_run(kind, str(name))
-            if (host := hosts.get(child.path[1:], client.node)) != client.node:
-                start += f" on {host}"
-            way = f"start it with {start}, or delete the configuration"
-            if "lost" in found:
-                way = f"check its host with kv status; if that is up, start it with {start}"
-            elif not found and kind in kinds:
-                way += did_you_mean(str(name), [agent[-1] for agent in states if agent[0] == kind])
-            elif not found:
-                way = f"no such agent type is installed here{did_you_mean(kind, kinds)}"
-            yield "warning", "agents", f"no agent reads {child.path}: {kind}/{name} {what}", way
+    for problem, remedy in await unread_configurations(client):
+        yield "warning", "agents", problem, remedy
 
 
 async def _ignored(client: Client) -> AsyncIterator[Finding]:

@@ -1,6 +1,7 @@
 // The node that this page talks to, and its links, as it sees them.
 
 import { drawCuts } from "../cuts.js";
+import { entryAt } from "../placing.js";
 
 const LOOK_MS = 3000;
 const DOCTOR_MS = 30_000;
@@ -13,12 +14,20 @@ export default function nodes(kv) {
   /** @type {{severity: string, area: string, what: string, way_out: string}[] | null} */
   let findings = null;
   let refusal = "";
+  let isHouse = false;
   /** @type {(() => void)[]} */
   let stops = [];
   const close = () => stops.splice(0).forEach((stop) => stop());
 
   async function look() {
-    status = await api.ask("status");
+    const found = await api.ask("status");
+    if (!found.peers?.length) isHouse = kv.may("read", "@.house") && Boolean(await entryAt("@.house"));
+    status = found;
+  }
+
+  function howToAddPeer() {
+    if (isHouse) return "kv apply --invite HOST";
+    return kv.session.login ? "kv cluster invite HOST" : "kv node run --name NEW --data DIR --peer HOST:PORT";
   }
 
   async function examine() {
@@ -78,7 +87,7 @@ export default function nodes(kv) {
   }
 
   function drawPeers() {
-    if (!status.peers?.length) return html`<section class="card"><h2>${t("Links")}</h2><p class="quiet">${t("{node} has no peers. To add one:", status)} <code>kv node run --peer HOST</code></p></section>`;
+    if (!status.peers?.length) return html`<section class="card"><h2>${t("Links")}</h2><p class="quiet">${t("{node} has no peers. To add one:", status)} <code>${howToAddPeer()}</code></p></section>`;
     return html`<section class="card">
       <h2>${t("Links, as {node} sees them", status)}</h2>
       <div class="scroll" tabindex="0" role="region" aria-label=${t("Links")}>
