@@ -176,7 +176,8 @@ class CarControl:
             return None
         soc = now.image.number(self.part.key("soc"), 0, 100)
         has_room = self.is_connected and soc is not None and soc < LOWEST_OWN_LIMIT
-        should_charge = has_room and self._current and vehicle.is_idle and self._is_past_waking
+        ignores_offer = self._current and vehicle.is_idle and self._is_past_waking
+        should_charge = has_room and ignores_offer
         offer = f"{vehicle.phases_on(self._phases)} x {self._current:g} A"
         remedy = f"enable the wallbox's remote control, {TAKES_COMMANDS}"
         return Comparison(

@@ -16,7 +16,7 @@ class Manual:
         self.command: bool | None = None
         self.is_active = False
         self.until = -math.inf
-        self.found: bool | None = None
+        self.read_back: bool | None = None
         """The read-back that contradicted the command. It is unknown after a restart."""
         self._agreed = math.inf
 
@@ -26,5 +26,5 @@ class Manual:
             self._agreed = now
         elif now - self._agreed >= NOTICE_S:
             self.until = now + LEAVE_S
-            self.found = bool(read_back)
+            self.read_back = bool(read_back)
         self.is_active = now < self.until

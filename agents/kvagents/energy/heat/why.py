@@ -110,10 +110,10 @@ def _by_hand(controller: HeatController, manual: Manual) -> str:
     if not manual.is_active:
         return ""
     verdict = f"switched by hand, left alone until {_clock(controller, manual.until)}"
-    if manual.found is None:
+    if manual.read_back is None:
         return verdict
-    told, found = ("off", "on") if manual.found else ("on", "off")
-    return f"was told to be {told}, but read {found}, so it counts as {verdict}; if nobody did that, check its relay"
+    contrast = "off, but read on" if manual.read_back else "on, but read off"
+    return f"was told to be {contrast}, so it counts as {verdict}; if nobody did that, check its relay"
 
 
 def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: float) -> dict[str, Any]:

@@ -26,10 +26,12 @@ def wrong_key(key: str, text: str, is_value: Callable[[str], bool] = lambda name
             return f"{text} has no end: use at in place of {key}, or a range such as during: 22:00..06:00"
         return None if key == "at" else f"{text} is a time: use at in place of {key}"
     joined = _JOINED.match(text)
-    is_condition = _COMPARISON.search(text) or (joined and is_value(joined["first"]))
+    is_condition = bool(_COMPARISON.search(text) or (joined and is_value(joined["first"])))
     if key == "when" and is_condition:
         return f"{text} is a condition: use while in place of when, or to act only once, when: {{becomes: {text}}}"
-    if (key == "at" and is_condition) or (key == "during" and (is_condition or _PATH.fullmatch(text))):
+    if key == "during" and _PATH.fullmatch(text):
+        is_condition = True
+    if key in ("at", "during") and is_condition:
         return f"{text} is a condition: use while in place of {key}"
     return None
 
