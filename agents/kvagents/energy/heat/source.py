@@ -216,7 +216,7 @@ class Sequencer:
                 high=STANDBY_W,
                 decided="stay off",
                 measured=f"measured {power:.0f} W",
-                remedy="check its relay, the frost thermostat, and its own programs for heating and hot water",
+                remedy="check its relay and meter, the frost thermostat, and its own heating and hot water programs",
             )
         if readings.get("pump") and not setpoints["pump"]:
             return Comparison(
