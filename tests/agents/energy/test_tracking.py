@@ -285,7 +285,7 @@ def test_a_valve_that_is_held_is_not_reported():
     play("""
         hosts pi
         device plc modbus on pi
-        setpoint valve on plc {flash: false}
+        setpoint valve on plc {flash: false, heartbeat: 10}
         entry temp 16
         entry agent.pid.house.bath {input: temp, goal: 22, output: valve, kp: 10}
         agent pid house on pi
@@ -310,7 +310,7 @@ class Valve(AgentKind[str]):
 
     async def run(self, path, spec, link):
         link.up()
-        link.feeds(as_path("valve"), path, 60)
+        link.feeds(as_path("valve"), path, 60, set=as_path("valve.set"))
         position = 0
         async with anyio.create_task_group() as tasks:
             output = Output(path, as_path("valve.set"), as_path("valve"), IDENTITY, OutputRules())

@@ -30,7 +30,7 @@ from kvagents.framework import (
 )
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
-from kvnode.model.outcomes import Outcome, Result
+from kvnode.model.outcomes import Last, Outcome, record_of
 from kvnode.model.sources import Quality
 
 EXAMPLE: Final = '{"input": "home.bath.temp", "goal": 22, "output": "home.bath.valve", "kp": 20, "ki": 0.01}'
@@ -111,11 +111,15 @@ def _reaches_device(loop: Loop, inputs: Inputs, link: Link) -> bool:
     return link.kv.is_connected and not is_lost and not link.is_held_back(loop.output)
 
 
-def _should_follow(inputs: Inputs, results: Mapping[Path, Result] | None) -> bool:
+def _should_follow(inputs: Inputs) -> bool:
     """Return True if the output is a device that is not held, and whose agent reports no failure itself."""
-    if results is None or inputs.point("output").source is None:
+    source = inputs.point("output").source
+    record = None if source is None else record_of(source)
+    if record is None:
         return False
-    return not any(result.outcome in (Outcome.OVERRULED, Outcome.FAILED) for result in results.values())
+    inputs.add("record", record)  # the device may have been declared after the loop began
+    last = Last.from_record(inputs.known("record").value)
+    return last is None or last.result.outcome not in (Outcome.OVERRULED, Outcome.FAILED)
 
 
 def _reason(loop: Loop, inputs: Inputs, path: Path) -> str | None:
@@ -160,9 +164,9 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
         else:
             link.works(link.path / "input")
             turn = Turn.from_value(image.value("turn"))
-            results = await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
+            await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
             is_driving = True
-            if stepped is controller and _should_follow(inputs, results):
+            if stepped is controller and _should_follow(inputs):
                 comparison = compare_output(loop, image, output)
         problem = tracker.step(comparison, now)
         conditions.report(NOT_FOLLOWED, problem and f"{loop.output} {problem}")
