@@ -189,7 +189,7 @@ class StoreLocked(StoreError):
 
     def __init__(self, path: str, pid: int | None) -> None:
         who = f"process {pid}" if pid else "another program"
-        super().__init__(path, f"is in use by {who}", "stop it, or give this node a directory of its own")
+        super().__init__(path, f"is in use by {who}", "stop that first; each node needs a directory of its own")
         self.pid = pid
 
 

@@ -115,6 +115,8 @@ async def without_key_advice(client: Client, *, folder_on: str | None = None) ->
 
     elsewhere = _ELSEWHERE if folder_on is None else _FOLDER_ELSEWHERE
     try:
+        if await client.trust.get() is None:
+            return "the cluster is not secured; run kv cluster secure first"
         async with client.tree(HEALTH) as rows:
             reports = {str(row.path[-1]): HostHealth.from_value(row.value) async for row in rows}
         status = await client.status()

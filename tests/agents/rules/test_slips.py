@@ -65,3 +65,7 @@ def test_a_name_that_merely_looks_like_a_condition_stays_a_name() -> None:
 
 def test_then_is_not_taken_for_when() -> None:
     assert "did you mean do?" in problems(VALUES, {"while": "home.door", "then": {}})[0]
+
+
+def test_an_end_without_a_beginning_asks_for_while() -> None:
+    assert "has an end, but no cause: add while" in problems(VALUES, {"until": "home.door"})[0]

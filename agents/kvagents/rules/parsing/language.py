@@ -139,6 +139,8 @@ class _Reader:
         found = [key for key in CAUSES if key in self._own]
         if not found and "if" in self._own:
             raise AttributeProblem("if", "the rule has no cause: use while in place of if, or add when or at")
+        if not found and "until" in self._own:
+            raise AttributeProblem("until", "the rule has an end, but no cause: add while, which says when it begins")
         if not found:
             raise AttributeProblem("do", "the rule has no cause: add while, during, when or at")
         if len(found) > 1 and set(found) not in ({"while", "during"}, {"when", "at"}):
