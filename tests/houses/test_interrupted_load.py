@@ -12,8 +12,9 @@ each_bus = pytest.mark.parametrize("bus", ["mqtt", "modbus"])
 CUT_SHORT = "run 45 s\nexpect real washer.on = false\nexpect error safe_state at ems.home"
 
 
-def count_starts(bus: str, steps: str) -> int:
-    journal = play(f"""
+def count_starts(bus: str, steps: str, seed: int = 0) -> int:
+    journal = play(
+        f"""
         hosts pi
         device plc modbus on pi
         device bus {bus} on pi
@@ -27,7 +28,9 @@ def count_starts(bus: str, steps: str) -> int:
         within 30 s expect real washer.on = true
         run 62 s
         {steps}
-    """)
+    """,
+        seed=seed,
+    )
     starts = 0
     was_on = False
     for move in journal.channels["washer.on"].moves:
@@ -66,3 +69,10 @@ def test_a_run_in_doubt_is_cut_short(bus: str, steps: str) -> None:
 )
 def test_a_run_goes_on(bus: str, steps: str, starts: int) -> None:
     assert count_starts(bus, f"{steps}\nrun 60 s\nexpect real washer.on = true\nexpect no errors but max_age") == starts
+
+
+@pytest.mark.parametrize("seed", [1, 4])
+def test_a_renewal_just_after_the_return_starts_no_second_run(seed: int) -> None:
+    """With these seeds, the switch is polled in the second before the controller renews its lease."""
+    steps = "cut bus\nrun 30 s\nturn washer.on false\nrun 10 s\nheal"
+    assert count_starts("modbus", f"{steps}\n{CUT_SHORT}", seed) == 1

@@ -14,7 +14,7 @@ from kvagents.framework.driving.target import Cause, Target
 from kvnode.model.holds import LAPSE
 
 INPUTS_S: Final = 10.0
-"""After an outage, a wish that may be outdated waits this long for its rule's inputs."""
+"""After an outage, a wish or a renewal that may be outdated waits this long for its writer's inputs."""
 MAX_RETURNS: Final = 3
 """A wish waits at this many returns at most, and so still reaches a device that keeps dropping out."""
 
@@ -27,15 +27,26 @@ def may_write_at(part: PartState, delivery: Delivery) -> float:
         return math.inf  # a device that is on may be held on
     if _may_be_taken_back(part, delivery) and part.outages.returns <= MAX_RETURNS:
         return part.outages.returned_at + INPUTS_S
+    if _renews_run(part, delivery):
+        return part.outages.returned_at + INPUTS_S
     return -math.inf
 
 
 def keeps_on(part: PartState, target: Target) -> bool:
     """Return True for a controller's lease on a switch that is on."""
+    return part.reports.value is True and _is_controllers_on(part, target)
+
+
+def _renews_run(part: PartState, delivery: Delivery) -> bool:
+    """Return True for a controller's repeated "on". The controller may not yet know of an appliance's power cut."""
+    was_on = part.applied is not None and part.applied.value is True
+    return was_on and delivery.cause is Cause.COMMAND and _is_controllers_on(part, delivery.target)
+
+
+def _is_controllers_on(part: PartState, target: Target) -> bool:
     if target.cause is not Cause.COMMAND or not part.watchdog.is_leased or target.command is None:
         return False
-    is_on = part.traits.is_read and part.reports.value is True
-    return is_on and target.value is True and target.command.is_automatic
+    return part.traits.is_read and target.value is True and target.command.is_automatic
 
 
 def _may_be_taken_back(part: PartState, delivery: Delivery) -> bool:

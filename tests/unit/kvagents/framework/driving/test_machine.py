@@ -724,3 +724,18 @@ def test_a_change_just_after_a_return_is_undone(after_s, is_on):
     heater.run(after_s)
     heater.at_the_wall(on=False)
     assert heater.state["on"] is is_on
+
+
+@pytest.mark.parametrize(("is_on", "written"), [(False, []), (True, [True])], ids=["lost its power", "ran on"])
+def test_a_controllers_renewal_waits_for_the_first_reading_after_a_return(is_on, written):
+    washer = relay()
+    washer.command("ems/home", lease_s=30, on=True)
+    washer.power(False)
+    washer.run(10)
+    washer.sent.clear()
+    washer.is_away = False
+    washer.tell("on", DeviceMachine.away, None)
+    washer.command("ems/home", lease_s=30, on=True)
+    washer.at_the_wall(on=is_on)
+    washer.run(15)
+    assert washer.written == written
