@@ -16,7 +16,8 @@ import anyio
 from bench.calls import Calls
 from bench.house.job import LAMP, Job, connected
 from bench.house.kv import RULES, mqtt_values
-from kvhouse.testing import House, run_house
+from kvhouse.testing import House
+from kvhouse.testing.house import run_unchecked_house
 from kvhouse.testing.mqtt import BrokerProgram
 from kvhouse.testing.network import OWNER
 
@@ -113,4 +114,4 @@ def counts() -> dict[str, float]:
             "motion, command and confirmation": (calls.count - readings) / ROUNDS,
         }
 
-    return run_house(story)
+    return run_unchecked_house(story)

@@ -57,12 +57,17 @@ USER: Final = OWNER
 DEVICES: Final[dict[str, type[SimulatedDevice]]] = {one.kind: one for one in (Gpio, Modbus, Knx, Mqtt, Wallbox, Phone)}
 
 
-@checking_invariants()
 def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
     """Run `story` with an empty house, in virtual time, and return its result. The same `seed` gives the same history.
 
     An exception that has ended a node, an agent or a device is raised at the end, and so is a broken invariant.
     """
+    with checking_invariants():
+        return run_unchecked_house(story, seed=seed, start=start)
+
+
+def run_unchecked_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
+    """Like :func:`run_house`, but without checking invariants, which would spoil a benchmark."""
 
     async def main(folder: FilePath) -> T | Exception:
         loop = asyncio.get_running_loop()
