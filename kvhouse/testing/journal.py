@@ -60,6 +60,17 @@ class Command(NamedTuple):
     host: str = ""
 
 
+class Told(NamedTuple):
+    """An explanation that a `reader` gave for the value of an output: the `cause` that it names, and its `author`."""
+
+    time: float
+    reader: str
+    path: str
+    value: Any
+    cause: str
+    author: str = ""
+
+
 class Look(NamedTuple):
     """The house as a person at one host saw it. `errors` has the paths below ``@.errors`` with their messages.
 
@@ -81,6 +92,8 @@ class Look(NamedTuple):
     """The names of the rules that have been active, and have ended."""
     holds: Mapping[str, Any] = {}
     """The values that ``kv holds`` lists."""
+    told: tuple[Told, ...] = ()
+    """What ``kv why`` says about each output that is fresh."""
 
 
 @dataclass(slots=True)
@@ -125,6 +138,8 @@ class Journal:
     """The events that people have sent."""
     recorded: dict[str, list[tuple[float, Any]]] | None = None
     """The times and values that the series agent has for each contact at the end, if the house has that agent."""
+    logbook: list[Told] = field(default_factory=list, kw_only=True)
+    """The lines of that agent's logbook."""
     looks: list[Look] = field(default_factory=list)
     last_looks: list[Look] = field(default_factory=list)
     """A look from each host, at the end."""

@@ -24,6 +24,7 @@ from kvnode.model.points import Points
 from kvnode.model.sources import Quality, Source
 from kvnode.node.diagnosis.findings import of_status
 
+from .explanations import told_by_why
 from .house import House
 from .journal import Look
 
@@ -130,6 +131,7 @@ async def look_at(house: House, host: str, more: Iterable[str] = ()) -> Look:
         {text: who for text, path in declared.items() if (who := _decider(points.sources.get(path), readings))},
         frozenset(str(path[-1]) for path, reading in readings.items() if _is_ended_rule(path, reading.value)),
         {str(hold.path): hold.value for hold in holds},
+        tuple(told_by_why(house, points, readings, now)),
     )
 
 

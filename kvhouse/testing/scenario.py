@@ -31,6 +31,7 @@ from . import (
     device_laws,
     edit_laws,
     editing,
+    explanation_laws,
     failover_laws,
     fitness_laws,
     mechanism_laws,
@@ -42,6 +43,7 @@ from . import (
 )
 from .controller import Controller
 from .devices import SimulatedDevice
+from .explanations import told_by_logbook
 from .house import NOON, House, run_house
 from .journal import RESTORE, Command, Form, Journal, Rule, Version
 from .laws import COMMAND_AGE_S, Broken, broken_laws
@@ -72,6 +74,7 @@ MORE_LAWS: Final = (
     *trial_laws.LAWS,
     *edit_laws.LAWS,
     *assurance_laws.LAWS,
+    *explanation_laws.LAWS,
 )
 
 _PARTS: Final = {
@@ -713,6 +716,7 @@ class _Player:
         journal.rule_hosts = [host for host in self._house.nodes if f"rules/house@{host}" in self._house.programs]
         if any(name.startswith("series/") for name in self._house.programs):
             journal.recorded = await recorded(self._house)
+            journal.logbook = await told_by_logbook(self._house)
         journal.last_looks = [await look_at(self._house, host) for host in self._house.nodes]
         journal.active_rules = await active_rules(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()

@@ -166,6 +166,8 @@ def decision_row(state: PointState) -> dict[str, Any]:
     else:
         level = "choice" if decision.hold is None else "hand"
         who, value = decision.by or "", decision.goal
+        if value is None and state.command is not None:  # the record leaves out the value of a lease
+            value = state.command.value
         since, until = decision.since, decision.until
     times = {key: rfc3339(time) for key, time in (("since", since), ("until", until)) if time}
     row = {"level": level, "who": who, "value": to_data(value), **times}
@@ -186,6 +188,4 @@ def _has_lost_choice(state: PointState, decision: Decision) -> bool:
         command = state.command
         is_adjusted = state.result is not None and state.result.took == decision.goal
         return unmarked(command.author) == decision.by and command.value != decision.goal and not is_adjusted
-    if cause.time is None or decision.since is None or cause.time <= decision.since:
-        return False
     return cause.reason in (*FAIL_SAFES, Reason.OUTAGE) and cause.value == decision.goal

@@ -112,6 +112,7 @@ class Attribution(NamedTuple):
 _TYPES: Final[dict[str, type]] = {"time": datetime, "by": str, "user": str, "via": Path, "program": bool}
 _SKEW: Final = timedelta(milliseconds=50)
 """A run is dated by the rules' clock, and its commands by their node's."""
+_WITHOUT_EFFECT: Final = (Outcome.FAILED, Outcome.EXPIRED, Outcome.OVERRULED)
 UNKNOWN: Final = Attribution(Reason.UNKNOWN)
 
 
@@ -201,8 +202,8 @@ def _without_recorded_cause(
 
 
 def _of_command(value: Any, command: Request | None, result: Result | None) -> Attribution:
-    """Return the last command as the cause, if it has asked for this value and was carried out."""
-    if command is None or (result is not None and not result.is_carried_out):
+    """Return the last command as the cause, if it has asked for this value and has not failed."""
+    if command is None or (result is not None and result.outcome in _WITHOUT_EFFECT):
         return UNKNOWN
     if Mark.of(command.author).intent is Intent.RELEASE:
         return UNKNOWN

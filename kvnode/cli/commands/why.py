@@ -110,14 +110,21 @@ async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
     return lines[0]
 
 
+def past_answer(line: dict[str, Any], zone: tzinfo | None) -> str:
+    """Word the cause in a line of the logbook."""
+    time = clock(datetime.fromisoformat(line["time"]), datetime.now(UTC), zone)
+    origin = Attribution(Reason(line["cause"]), by="" if line["by"] == KVNODE else line["by"])
+    said = sentence(origin, line["value"], line["by"], time)
+    if line["sort"] == "asked" and line["by"]:  # an action is logged whatever its outcome
+        said = f"{line['by']} asked for it {time}"
+    return f"{said} ({line['why']})" if line["why"] else said
+
+
 def _past_lines(line: dict[str, Any], zone: tzinfo | None) -> list[str]:
     time = datetime.fromisoformat(line["time"])
     by = {"": "unknown", DEVICE: "no command: it was changed at the device, or by another controller"}
-    origin = Attribution(Reason(line["cause"]), by="" if line["by"] == KVNODE else line["by"])
-    said = sentence(origin, line["value"], line["by"], clock(time, datetime.now(UTC), zone))
-    reason = f" ({line['why']})" if line["why"] else ""
     lines = [
-        f"{line['path']} = {short_value(line['value'])}: {said}{reason}",
+        f"{line['path']} = {short_value(line['value'])}: {past_answer(line, zone)}",
         f"  since     {time.astimezone(zone):%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
         f"  by        {by.get(line['by'], line['by'])}",
     ]

@@ -115,29 +115,39 @@ def _origin(found: Mapping[str, Any], now: datetime) -> str:
     return f"({', '.join(str(part) for part in said if part)})"
 
 
+def cause_in(state: PointState, version: Sibling | None) -> Cause:
+    """Return what a point's own entries say about its present `version`. Pure."""
+    from kvnode.client.rows import decision_row
+
+    point = state.point
+    is_declared = point.source is not None or (state.reading is not None and not state.verdict.is_fresh)
+    command = None if point.command == point.path else state.command
+    cause = Cause(
+        command, verdict=state.verdict if is_declared else None, result=state.result, decision=decision_row(state)
+    )
+    if version is None or version.deleted or point.command in (None, point.path):
+        return cause
+    origin = explain(version.value, state.decision, command, state.result)
+    return replace(cause, origin=origin, last_write=_unseen_fail_safe(state, origin))
+
+
 async def cause_of(client: Client, path: Path, version: Sibling | None) -> Cause:
     """Trace the cause of the present `version` at `path`. Parts of it may be hidden by rights or views."""
     from kvnode.client.points import read_point
-    from kvnode.client.rows import decision_row
 
     from .why_agents import reasons_of
 
     state = await read_point(client, path)
-    is_declared = state.point.source is not None or (state.reading is not None and not state.verdict.is_fresh)
-    command = None if state.point.command == path else state.command
-    cause = Cause(
-        command, verdict=state.verdict if is_declared else None, result=state.result, decision=decision_row(state)
-    )
+    cause = cause_in(state, version)
     if state.point.source is None and state.reading is not None:
         cause = replace(cause, result=await _result_at(client, state.reading))
-    writer = command or version
+    writer = cause.command or version
     by = "" if writer is None else unmarked(writer.author)
-    places = {path} if command is None else {path, command.path}
-    if version is not None and not version.deleted and state.point.command not in (None, path):
-        origin = explain(version.value, state.decision, command, state.result)
-        cause = replace(cause, origin=origin, last_write=_unseen_fail_safe(state, origin))
-        by = origin.by
-        places = places if origin.via is None else {origin.via, origin.via.parent}
+    places = {path} if cause.command is None else {path, cause.command.path}
+    if cause.origin is not None:
+        by = cause.origin.by
+        if cause.origin.via is not None:
+            places = {cause.origin.via, cause.origin.via.parent}
     if cause.decision.get("level") == "safety":
         by = cause.decision["who"]
     if by.startswith(_AUTHOR):

@@ -22,7 +22,6 @@ from kvagents.framework.driving.parts import PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
 from kvagents.framework.planning.habits import STOP
-from kvnode.model.causes import Reason
 from kvnode.model.fencing import DEPOSED
 from kvnode.model.holds import ENDED, Intent, SafetyHold
 from kvnode.model.outcomes import Last, Outcome, Result
@@ -85,8 +84,10 @@ def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
 def impose(device: DeviceState, part: PartState, hold: SafetyHold | None) -> None:
     """Set the safety hold on a part, or clear it. Commands arrive only after the first such event."""
     if part.received.take_hold(None if part.traits.rules.is_action else hold):
+        if hold is None:
+            device.freed_at = device.now
         device.safety.enforce()
-        wishes.judge(device, Reason.HOLD_ENDED if hold is None else None)
+        wishes.judge(device)
 
 
 def _objection(device: DeviceState, part: PartState, command: Command) -> str | None:

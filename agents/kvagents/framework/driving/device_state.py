@@ -30,6 +30,8 @@ class DeviceState:
         self.operated_part: PartState | None = None
         self.operated_at = -math.inf
         """Where and when a person last operated the device itself."""
+        self.freed_at = -math.inf
+        """When a hand hold or a safety hold last ended. The rules answer that with the wishes that it has replaced."""
 
     def tick(self, now: float, wall: datetime) -> None:
         """Set the time of the next event: monotonic seconds, and the wall clock for the age of commands."""

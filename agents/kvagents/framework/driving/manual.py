@@ -19,7 +19,6 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import DONE
-from kvnode.model.causes import Reason
 from kvnode.model.holds import DEVICE, MAX_HOLD_S
 from kvnode.model.outcomes import Outcome, Result, unmarked
 
@@ -90,13 +89,14 @@ def release(device: DeviceState, part: PartState, command: Command) -> None:
 
 def end_choice(device: DeviceState, since: datetime | None) -> None:
     """Give the device back to the rules. `since` is the time of a person's last decision."""
-    reason = Reason.HOLD_ENDED if device.choices.is_held else None
+    if device.choices.is_held:
+        device.freed_at = device.now
     device.choices.end(since)
     for part in device.parts.values():
         if part.slots.has_standing_request:
             request_slot.end_standing(device, part)
             request_slot.keep_for_restore(part)
-    wishes.judge(device, reason)
+    wishes.judge(device)
 
 
 def count_hold(device: DeviceState) -> None:

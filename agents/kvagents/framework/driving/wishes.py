@@ -20,7 +20,7 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
-from kvagents.framework.driving.parts import PartState, Phase
+from kvagents.framework.driving.parts import SETTLE_S, PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
 from kvnode.model.causes import Reason
@@ -74,8 +74,8 @@ def end(device: DeviceState, part: PartState, notice: Command) -> None:
             part.losses.lose_value(Loss.RESTART)
 
 
-def judge(device: DeviceState, reason: Reason | None = None) -> None:
-    """Give the slot to each wish that nobody has overruled. `reason` says what has cleared its way, if anything."""
+def judge(device: DeviceState) -> None:
+    """Give the slot to each wish that nobody has overruled."""
     is_reading = any(part.reports.reads_until < math.inf for part in device.parts.values())
     for part in device.parts.values():
         wish = part.received.valid_wish
@@ -96,7 +96,7 @@ def judge(device: DeviceState, reason: Reason | None = None) -> None:
             if _is_urgent(device, part, wish):
                 _shorten_reading(device)
         elif not has_the_slot and not _is_lost_step(part, wish):
-            _grant(device, part, wish, reason)
+            _grant(device, part, wish)
 
 
 def _is_lost_step(part: PartState, wish: Command) -> bool:
@@ -117,8 +117,9 @@ def _shorten_reading(device: DeviceState) -> None:
             part.reports.await_reading(part.binding.started_at + BRIEF_READ_S)
 
 
-def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason | None) -> None:
+def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
     """Put a wish in the request slot. That ends the choice, and requests of other parts that contradict it."""
+    reason = Reason.HOLD_ENDED if device.now < device.freed_at + SETTLE_S else None
     target = Target(wish.value, Cause.WISH, wish, is_due=not _was_delivered(part, wish), reason=reason)
     if not part.traits.habits.needs_cause(wish.value):
         target.is_due |= part.traits.is_set_at_start and not part.binding.is_caught_up

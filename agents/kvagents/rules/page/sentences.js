@@ -13,6 +13,7 @@ const CLAUSE = new RegExp(String.raw`^(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|
 const BEFORE = { clause: /(?:^|\band|\bor|\bnot)[\s(]*$/, time: /(?:^|\band|\bor)[\s(]*$/, night: /(?:^|\()$/ };
 const BUILT_IN = ["value", "old", "cause", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "azimuth", "since", "sum_over", "mean_over", "min_over", "max_over", "change_over", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
 const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
+const OPPOSITES = { "<": ">=", ">": "<=", "<=": ">", ">=": "<", "==": "!=", "!=": "==" };
 const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const WAIT = /^(?:([^']{1,50}?) or )?until (.+)$/s;
@@ -302,8 +303,33 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     });
   }
 
+  /** The opposite of a condition, as people would say it. @param {string} text */
+  function opposite(text) {
+    const [whole, not, name, sign, other] = CLAUSE.exec(text) ?? [];
+    if (whole !== text) return `${WORDS.not} (${condition(text)})`;
+    if (!sign) return state(name, !!not);
+    return condition(`${name} ${not ? sign : OPPOSITES[sign]} ${other}`);
+  }
+
+  /** The reason that a run has recorded, or a case that it has taken. @param {string} why */
+  function reason(why) {
+    const [, tested, result] = /^(.+) is (true|false)$/s.exec(why) ?? [];
+    if (tested) return t("because {condition}", { condition: result === "true" ? condition(tested) : opposite(tested) });
+    const [, word, rest] = /^(while|until|when|if|at|during|it is not) (.+)$/s.exec(why) ?? [];
+    if (word === "while") return t("while {condition}", { condition: condition(rest) });
+    if (word === "until") return t("until {condition}", { condition: condition(rest) });
+    if (word === "if") return t("if {condition}", { condition: condition(rest) });
+    if (word === "when") return /\s|[<>=]/.test(rest) ? t("once {condition}", { condition: condition(rest) }) : t("started by {name}", { name: called(rest) });
+    if (word === "at") return moment(rest);
+    if (word === "during") return t("during {time}", { time: time(rest) });
+    if (word) return t("outside {time}", { time: time(rest) });
+    if (/^no case$/.test(why)) return t("no case applied");
+    return { repeat: t("repeated"), else: t("otherwise") }[why] ?? why;
+  }
+
+  const moment = (/** @type {string} */ one) => (/^every\b/.test(one) ? time(one) : /^\d/.test(one) ? t("at {time}", { time: time(one) }) : t("at {daylight}", { daylight: time(one) }));
   const triggers = [
-    ...clause("at", (one) => (/^every\b/.test(one) ? time(one) : /^\d/.test(one) ? t("at {time}", { time: time(one) }) : t("at {daylight}", { daylight: time(one) }))),
+    ...clause("at", moment),
     ...clause("when", trigger),
   ];
   const start = [
@@ -330,5 +356,18 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
     ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it."), ...afterHold()] : []),
   ];
-  return { text: sentences.join(" "), follower: followsWeek ? called(followers[0][0]) : "", inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
+  return { text: sentences.join(" "), reason, formula, follower: followsWeek ? called(followers[0][0]) : "", inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
+}
+
+/**
+ * Words for what a run of any rule has recorded. Its inputs say what its names stood for.
+ * @param {Parameters<typeof explain>[0]} kv
+ * @param {Record<string, {of: string}>} inputs
+ * @param {Parameters<typeof explain>[2]} pointAt
+ * @returns {{reason: (why: string) => string, formula: (name: string) => string}}
+ */
+export function explainRun(kv, inputs, pointAt) {
+  const use = Object.fromEntries(Object.entries(inputs).map(([name, input]) => [name, String(input.of)]));
+  const resolve = (/** @type {any} */ _, /** @type {string} */ name) => [Object.hasOwn(use, name) ? use[name] : name].filter((path) => !path.includes(" "));
+  return explain(kv, { use }, pointAt, resolve);
 }

@@ -215,5 +215,5 @@ export function plot(paths, { span = "24h", hasEnded = false } = {}) {
   const label = t("Plot of {name}", { name: all.join(", ") });
   const isEmpty = chart.count < (chart.isByDay ? 1 : 2);
   return html`<div class="plot" ?hidden=${isEmpty} role="img" aria-label=${label} ${ref(chart.attach)}></div>
-    ${chart.points && isEmpty ? html`<p class="quiet">${t("No changes were recorded in this time.")}</p>` : nothing}`;
+    ${chart.points && isEmpty ? html`<p class="quiet">${t("There are too few values in this time for a plot.")}</p>` : nothing}`;
 }

@@ -1,7 +1,8 @@
 // The sections of a device's page that explain it: who holds it, why it is so, and what happened.
 
 import { ask, load, place } from "./api.js";
-import { nameOf, spokenNames } from "./devices.js";
+import { inSentence, spokenNames } from "./devices.js";
+import { kv } from "./kvnode.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, command as sendCommand, href, icon } from "./parts.js";
 import { shown, split } from "./paths.js";
@@ -13,10 +14,11 @@ import { formatted, localTime } from "./zone.js";
 
 /** @typedef {import("./values.js").About} About */
 /** @typedef {{time: string, value?: any, deleted?: boolean, author?: string, isCommand?: boolean}} Happening */
-/** @typedef {{time: string, path: string, value: any, sort: string, by: string, why: string, inputs: {of: string, value: any}[]}} Logged */
+/** @typedef {{time: string, path: string, value: any, sort: string, cause: string, by: string, why: string, inputs: {of: string, value: any}[]}} Logged */
 
 const MOST_LINES = 12;
 const DAY_MS = 86_400_000;
+const RULE_SENTENCES = "./pages/rules/sentences.js";
 /** The agents that pass on commands or give their own, by kind. @type {Record<string, string>} */
 const PROGRAMS = {
   homekit: "Apple Home",
@@ -45,14 +47,62 @@ export function who(author) {
 }
 
 /**
- * The reason that a rule has given for a run, with the names of devices in place of their paths.
+ * A recorded cause in words. `by` is empty for a write that nobody has asked for.
  * @param {string} reason
- * @param {(path: string) => string} called
+ * @param {string} by
  */
-export function reasonInWords(reason, called) {
-  const named = reason.replace(/(^|[^\w.'"])(\p{L}\w*(?:\.\w+)+)/gu, (_, before, path) => before + (live.described(path) ? called(path) : path));
-  const timed = named.replace(/^at every 1 ?min$/, t("every minute")).replace(/^at every\b/, t("every"));
-  return timed.replace(/^when ([^<>=]+)$/, (_, name) => t("started by {name}", { name })).replace(/^at (.+)$/, (_, time) => t("at {time}", { time }));
+function causeInWords(reason, by) {
+  const gaps = { who: who(by) };
+  /** @type {Record<string, string>} */
+  const words = {
+    command: t("by {who}", gaps),
+    hold: t("by {who}, with a hold", gaps),
+    safety: t("by {who}, for safety", gaps),
+    limit: t("by {who}, as far as the device goes", gaps),
+    hold_ended: by ? t("by {who}, at the end of a hold", gaps) : t("back to its earlier value, at the end of a safety hold"),
+    restore: by ? t("restored to what {who} had asked for", gaps) : t("restored to its earlier value"),
+    fail_safe_stop: t("its fail-safe value, because its agent stopped"),
+    fail_safe_node: t("its fail-safe value, because its agent had lost its node"),
+    fail_safe_writer: t("its fail-safe value, because its last command had run out or lost its writer"),
+    fail_safe_trial: t("its fail-safe value, because a trial began"),
+    members: t("it follows its members"),
+    outage: t("found like this after a power cut or another outage"),
+    device: t("at the device, or by another controller"),
+  };
+  return words[reason] ?? t("the cause is unknown");
+}
+
+/** The sentences of the page Rules, once they are loaded. @type {any} */
+let sentences = null;
+let hasAskedForSentences = false;
+
+/**
+ * Words for the reason and the inputs of a rule's run, as the page Rules has them.
+ * @param {Record<string, {of: string}>} inputs
+ * @param {(path: string) => string} called
+ * @returns {{reason: (why: string) => string, formula: (name: string) => string} | undefined}
+ */
+function runInWords(inputs, called) {
+  if (!hasAskedForSentences) import(RULE_SENTENCES).then((module) => ((sentences = module), changed()), () => (hasAskedForSentences = false));
+  hasAskedForSentences = true;
+  const pointAt = (/** @type {string} */ path) => live.described(path) && { path, kind: about(path).kindName, name: called(path) };
+  return sentences?.explainRun(kv, inputs, pointAt);
+}
+
+/** The name of a value within a sentence. @param {string} path */
+function spokenName(path) {
+  const { area, name } = about(path);
+  const namesItsPlace = name.toLowerCase().split(/\s+/).includes(area.toLowerCase().split(/\s+/)[0]);
+  return area && !namesItsPlace ? `${area} ${inSentence(name)}` : name;
+}
+
+/** The first sentence of "Why". @type {(origin: any, row: any, what: About) => string} */
+function originInWords(origin, row, what) {
+  const by = origin.program ? origin.by : (origin.user ?? origin.by ?? "");
+  const gaps = { value: spoken(row.value, what), who: who(by), ago: ago(origin.time ?? row.time), cause: causeInWords(origin.reason, by) };
+  if (origin.reason === "unknown") return t("It reports {value}, and the cause is unknown.", gaps);
+  if (!["command", "hold"].includes(origin.reason)) return t("Changed to {value}, {ago}: {cause}.", gaps);
+  return t("Set to {value} by {who}, {ago}.", { ...gaps, value: spoken(origin.value ?? row.value, what) });
 }
 
 /** A value of the logbook in words. @param {string} path @param {any} value */
@@ -77,17 +127,20 @@ function soon(time) {
  * @param {string} [own]
  */
 export function logbookList(lines, devices, own) {
-  const called = (/** @type {string} */ path) => spokenNames(devices).get(path) ?? nameOf(path);
-  const name = (/** @type {string} */ path) => (path.includes(" ") ? path : html`<a href=${href(path)}>${called(path)}</a>`);
+  const called = (/** @type {string} */ path) => spokenNames(devices).get(path) ?? spokenName(path);
+  const name = (/** @type {string} */ path) => (path.includes(" ") ? runInWords({ group: { of: path } }, called)?.formula("group") : html`<a href=${href(path)}>${called(path)}</a>`);
   const dayOf = (/** @type {Logged | undefined} */ one) => one && localTime(one.time).slice(0, 10);
   const line = (/** @type {Logged} */ one, /** @type {number} */ at) => {
     const value = valueOf(one.path, one.value);
-    const by = one.by === "device" ? t("at the device, or by another controller") : one.by && t("by {who}", { who: who(one.by) });
+    const isSensed = one.cause === "unknown" && !about(one.path).source?.set;
+    const isRequest = one.sort === "asked" && about(one.path).source?.accepts === "action";
+    const by = isSensed ? "" : isRequest ? t("requested by {who}", { who: who(one.by) }) : causeInWords(one.cause, one.by === "kvnode" ? "" : one.by);
+    const reason = one.why && !one.inputs.length ? runInWords({}, called)?.reason(one.why) : "";
     const inputs = one.inputs.map((input) => html`<br />${name(input.of)} ${t("was {value}", { value: valueOf(input.of, input.value) })}`);
     return html`${dayOf(one) === dayOf(lines[at - 1]) ? nothing : html`<li class="day">${formatted(one.time, locale, { weekday: "long", day: "numeric", month: "long" })}</li>`}
       <li><time class="quiet">${clock(one.time, true)}</time><div>
         ${one.path === own ? nothing : html`${name(one.path)}: `}<b>${value}</b>
-        ${by ? html`<div class="quiet small">${by}${one.why && !inputs.length ? `: ${reasonInWords(one.why, called)}` : nothing}${inputs}</div>` : nothing}
+        ${by ? html`<div class="quiet small">${by}${reason ? `: ${reason}` : nothing}${inputs}</div>` : nothing}
         ${one.sort === "busy" ? html`<div class="quiet small">${t("It changed too often, so the rest of this hour is left out.")}</div>` : nothing}
       </div></li>`;
   };
@@ -181,26 +234,23 @@ export class Story {
    * @param {About} what
    */
   why(path, what) {
-    const { command, rule, agent } = this.#cause ?? {};
+    const { origin, command, rule, agent } = this.#cause ?? {};
     const row = live.get(path);
     const safety = live.get(commandPaths(what.source)[1] ?? "")?.value?.safety;
-    if (!row || what.kindName === "week" || (what.source && !command && !safety)) return nothing;
-    // A command to another part may have changed it since, as when dimming switches a lamp on.
-    const line = this.#logged.find((one) => one.path === path);
-    if (command && !safety && line?.by && line.value === row.value && line.value !== command.value && Date.parse(line.time) > Date.parse(command.time) && line.by !== "device") {
-      return html`<section class="card"><h2>${t("Why")}</h2>${logbookList([line], [], path)}</section>`;
-    }
-    const cause = command ?? row;
-    const gaps = { value: spoken(cause.value, what), who: who(cause.author), ago: ago(cause.time) };
-    const input = (/** @type {any} */ one) => html`<li class="quiet">${one.of.includes(" ") ? one.of : html`<a href=${href(one.of)}>${nameOf(one.of)}</a>`} ${t("was {value}", { value: one.trouble ?? withUnit(one, about(one.of)) })}</li>`;
+    const hasNothingToSay = what.source && !command && !safety && (!origin || origin.reason === "unknown");
+    if (!row || what.kindName === "week" || hasNothingToSay) return nothing;
+    const isKept = safety && (origin?.reason === "safety" || plain(this.held) === plain(row.value));
+    const cause = origin ?? { reason: "command", by: row.author };
+    const isDisobeyed = command && !safety && !isRelease(command) && origin?.reason === "unknown" && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value);
+    const words = rule?.run?.why && runInWords(rule.run.inputs ?? {}, spokenName);
+    const input = (/** @type {[string, any]} */ [name, one]) => html`<li class="quiet">${one.of.includes(" ") ? words.formula(name) : html`<a href=${href(one.of)}>${spokenName(one.of)}</a>`} ${t("was {value}", { value: one.trouble ?? withUnit(one, about(one.of)) })}</li>`;
     return html`<section class="card">
       <h2>${t("Why")}</h2>
       <ul class="chain">
-        ${command && !safety && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value)
-          ? html`<li>${t("The device reports {value}, which is not what was last asked of it.", { value: withUnit(row, what) })}</li>`
-          : nothing}
-        <li>${safety ? t("Kept at {value} by {who}, whatever anyone else asks.", { value: withUnit(row, what), who: who(safety) }) : isRelease(cause) ? t("Returned to automatic by {who}, {ago}.", gaps) : t("Set to {value} by {who}, {ago}.", gaps)}</li>
-        ${rule?.run?.why ? html`<li>${t("The rule's reason: {reason}", { reason: reasonInWords(rule.run.why, nameOf) })}</li>${Object.values(rule.run.inputs ?? {}).map(input)}` : nothing}
+        <li>${isKept ? t("Kept at {value} by {who}, whatever anyone else asks.", { value: withUnit(row, what), who: who(safety) }) : originInWords(cause, row, what)}</li>
+        ${isDisobeyed ? html`<li>${t("The device reports {value}, which is not what was last asked of it.", { value: withUnit(row, what) })}</li>` : nothing}
+        ${command && isRelease(command) ? html`<li>${t("Returned to automatic by {who}, {ago}.", { who: who(command.author), ago: ago(command.time) })}</li>` : nothing}
+        ${words ? html`<li>${t("The rule's reason: {reason}", { reason: words.reason(rule.run.why) })}</li>${Object.entries(rule.run.inputs ?? {}).map(input)}` : nothing}
         ${agent?.reasons.map((/** @type {string} */ reason) => html`<li>${reason}</li>`)}
       </ul>
     </section>`;

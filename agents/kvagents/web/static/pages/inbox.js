@@ -1,7 +1,10 @@
 // What needs attention: questions, conflicts, errors, and recent network cuts.
 
 import { drawCuts } from "../cuts.js";
+import { nameOf } from "../devices.js";
+import { Follower } from "../follower.js";
 import { drawQuestions, openQuestions } from "../questions.js";
+import { who } from "../story.js";
 
 /** @typedef {{dot: string, value?: any, deleted?: boolean, cut?: boolean, time: string, author: string, node: string}} Version */
 /** @typedef {{path: string, value: any, dots: string[], siblings: Version[]}} Conflict */
@@ -13,14 +16,27 @@ const PLACES = { value: "Open the device", rules: "Open the rule", agents: "Open
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function inbox(kv) {
-  const { api, live, changed, html, nothing, values, parts, t } = kv;
+  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
   /** @type {Conflict[] | null} */
   let conflicts = null;
   let hasKnown = false;
   let stop = () => {};
+  /** Brings the names and units of the values in conflict. */
+  const described = new Follower();
+
+  /** The value that a path is about: itself, or the one that takes its commands there. @param {string} path */
+  function pointOf(path) {
+    const parent = paths.parent(path) ?? path;
+    return values.about(parent).source?.set === path ? parent : path;
+  }
+
+  /** A path that nothing describes is its own best name. @param {string} path */
+  const called = (path) => (live.described(pointOf(path)) && !["@", "agent"].includes(paths.split(path)[0]) ? nameOf(pointOf(path)) : path);
 
   async function look() {
     conflicts = (await api.ask("conflicts", { exact: true })).rows;
+    const shown = (conflicts ?? []).slice(0, SHOWN).map(({ path }) => (path.endsWith(".set") ? [path, paths.parent(path) ?? path] : [path]));
+    described.follow(shown.flat().map(paths.pattern));
     window.dispatchEvent(new CustomEvent("conflicts", { detail: conflicts?.length }));
     changed();
   }
@@ -31,14 +47,14 @@ export default function inbox(kv) {
    * @param {{value?: any, deleted?: boolean}} version
    */
   async function decide({ path, dots }, version) {
-    if (await parts.attempt(() => (version.deleted ? api.remove(path, dots) : api.set(path, version.value, dots)))) parts.say(t("Resolved {path}.", { path }));
+    if (await parts.attempt(() => (version.deleted ? api.remove(path, dots) : api.set(path, version.value, dots)))) parts.say(t("Resolved {name}.", { name: called(path) }));
     await parts.attempt(look);
   }
 
   /** @param {Conflict} conflict */
   async function replace(conflict) {
     const field = html`<div class="field"><label for="other">${t("Value")}</label><input id="other" class="mono" /><span class="hint">${t("JSON, or plain text. It replaces all versions.")}</span></div>`;
-    if ((await parts.confirm(conflict.path, field, t("Write"))) && parts.entered("other")) await decide(conflict, { value: values.typed(parts.entered("other")) });
+    if ((await parts.confirm(called(conflict.path), field, t("Write"))) && parts.entered("other")) await decide(conflict, { value: values.typed(parts.entered("other")) });
   }
 
   /** @param {import("../live.js").Row} error */
@@ -60,15 +76,18 @@ export default function inbox(kv) {
   /** @param {Conflict} conflict */
   function drawConflict(conflict) {
     const mayWrite = kv.may("write", conflict.path);
-    return html`<article class="card" aria-label=${t("Conflict at {path}", conflict)}>
-      <h2><a href=${parts.href(conflict.path)}>${conflict.path}</a><span class="tag warn">${t("conflict")}</span><span class="fill"></span>${mayWrite ? html`<button @click=${() => replace(conflict)}>${t("Write another value")}</button>` : nothing}</h2>
+    const name = called(conflict.path);
+    const what = values.about(pointOf(conflict.path));
+    const text = (/** @type {any} */ version) => (what.kind || what.unit ? values.withUnit({ ...version, value: version.value?.rawJSON ? Number(version.value.rawJSON) : version.value }, what) : values.text(version));
+    return html`<article class="card" aria-label=${t("Conflict at {name}", { name })}>
+      <h2><a href=${parts.href(conflict.path)}>${name}</a><span class="tag warn">${t("conflict")}</span><span class="fill"></span>${mayWrite ? html`<button @click=${() => replace(conflict)}>${t("Write another value")}</button>` : nothing}</h2>
       <ul class="versions">
         ${conflict.siblings.map(
           (one, at) => html`<li class="version">
-            <span class="value">${one.cut ? html`<span class="quiet">${t("too large to show")}</span>` : one.deleted ? html`<span class="quiet">${t("deleted")}</span>` : values.text(/** @type {any} */ (one))}</span>
-            <span class="quiet small">${t("{author} at {node}", one)}, ${values.when(one.time)}</span>
+            <span class="value">${one.cut ? html`<span class="quiet">${t("too large to show")}</span>` : one.deleted ? html`<span class="quiet">${t("deleted")}</span>` : text(one)}</span>
+            <span class="quiet small">${t("{author} at {node}", { author: who(one.author), node: one.node })}, ${values.when(one.time)}</span>
             ${at === 0 ? html`<span><span class="tag">${t("shown until you decide")}</span></span>` : nothing}
-            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? t("deleted") : values.text(/** @type {any} */ (one))}" @click=${() => decide(conflict, one)}>${t("Keep this")}</button>`}
+            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? t("deleted") : text(one)}" @click=${() => decide(conflict, one)}>${t("Keep this")}</button>`}
           </li>`,
         )}
       </ul>
@@ -108,7 +127,10 @@ export default function inbox(kv) {
       stop();
       stop = kv.poll(look, LOOK_MS);
     },
-    close: () => stop(),
+    close() {
+      stop();
+      described.follow([]);
+    },
     draw() {
       const errors = values.openErrors();
       const waiting = errors.filter((error) => !values.acknowledgement(error));

@@ -206,7 +206,8 @@ export default function value(kv) {
   function follow() {
     const row = live.get(path);
     const command = live.get(values.about(path).source?.set ?? path);
-    const now = `${row?.dots} ${command?.dots} ${live.get(values.commandPaths(values.about(path).source)[1] ?? "")?.value?.safety}`;
+    const record = live.get(values.commandPaths(values.about(path).source)[1] ?? "")?.value;
+    const now = `${row?.dots} ${command?.dots} ${record?.safety} ${record?.last?.outcome} ${JSON.stringify(record?.cause)}`;
     if (now === dots || !watch?.isComplete || performance.now() - loadedAt < RELOAD_MS) return;
     [dots, loadedAt] = [now, performance.now()];
     void load();

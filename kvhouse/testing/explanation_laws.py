@@ -1,0 +1,228 @@
+"""Each explanation names the true cause. Pure; it shares no code with nodes or agents.
+
+A device knows what has moved it: a hand, a loss of power, an obstacle, its group, or a write. ``causes`` knows why a
+write was made. An explanation may name any move since the last other value that the house has surely seen.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import Any, Final
+
+from .cause_laws import OUTPUTS, _fits
+from .causes import SETTLE_S, Cause, causes_of, is_confirmed
+from .demands import Demands
+from .journal import Journal, Told
+from .laws import POLL_S, REACTION_S, ROUNDING_S, _channels
+from .wiring import Move
+
+UNKNOWN: Final = "unknown"
+_FAIL_SAFE: Final = "fail-safe"
+_AGAIN: Final = {"restore", "rule", "hold", "safety rule"}
+_NAMES: Final = {
+    "set": {"person"},
+    "lease": {"person"},
+    "hold": {"hold"},
+    "release": {"end of a hold", "rule"},
+    "end of a hold": {"end of a hold"},
+    "rule": {"rule"},
+    "time": {"rule"},
+    "end of a run": {"rule"},
+    "hand-over": {"rule", "safety rule"},
+    "interrupted run": {"rule", "restore"},
+    "safety rule": {"safety rule"},
+    "wall switch against a safety rule": {"safety rule"},
+    "end of a safety rule": {"end of a hold"},
+    "fail-safe": {_FAIL_SAFE},
+    "end of a lease": {"fail-safe without a writer"},
+    "held member of a group": {"restore"},
+    "power cut": _AGAIN,
+    "unnoticed wall switch": _AGAIN,
+    "end of the fail-safe": _AGAIN,
+    "outdated host": _AGAIN,
+    "return of the newer host": _AGAIN,
+}
+"""The explanations that are true of each reason for a write. A lost value may come back by a new wish or hold."""
+_REQUESTS: Final = ("set", "lease", "hold", "rule", "time", "safety rule")
+_MOTORS: Final = ("blind", "door")
+_KEEP_RECORDS: Final = ("refuses", "clock", "garbles")
+"""The faults that keep no agent from seeing and recording the effect of its write."""
+
+
+def explanations_are_true(journal: Journal) -> Iterator[str]:
+    """``kv why`` and the logbook name the cause of each value, unless a fault has hidden it."""
+    for told, true in judged(journal):
+        if told.cause not in true:
+            said = f"{told.reader} explains {told.path} = {told.value} at {told.time:.1f} s by {told.cause}"
+            yield f"{said} {told.author}".rstrip() + f", instead of: {', '.join(sorted(true))}"
+
+
+LAWS: Final = (explanations_are_true,)
+
+
+def judged(journal: Journal) -> Iterator[tuple[Told, set[str]]]:
+    """Yield each explanation of an output, with the causes that it may rightly name."""
+    all_told = [told for look in journal.looks for told in look.told]
+    if not any(fault.kind == "clock" for fault in journal.faults):  # the time of a line is that of its host
+        all_told += journal.logbook
+    for channel in _channels(journal, *OUTPUTS):
+        own = [told for told in all_told if told.path == channel.path]
+        if own and not journal.is_edited(channel.path):
+            history = _History(Demands(journal, channel))
+            yield from ((told, history.true_of(told)) for told in own)
+
+
+class _History:
+    """The moves of one output, and their causes."""
+
+    def __init__(self, output: Demands) -> None:
+        self._output: Final = output
+        self._channel: Final = output.channel
+        self._causes: Final = list(causes_of(output))
+        moves = [move for move in (*self._channel.moves, *self._channel.ignored) if move.cause != "motor"]
+        self._moves: Final = sorted(moves, key=lambda move: move.time)
+
+    def true_of(self, told: Told) -> set[str]:
+        """Return the causes that an explanation may name."""
+        if told.cause == "choice":
+            return {"choice"} if self._was_chosen(told) else {"no such choice"}
+        since = self._last_seen_otherwise(told)
+        true = set()
+        for move in self._moves:
+            if since <= move.time <= told.time + 1 and self._leads_to(move, told.value):
+                true |= self.of_move(move, told.author)
+        for cause in self._causes:  # a request for the value that a device has already need not reach it
+            is_request = cause.why in _REQUESTS and self._is_near(cause.value, told.value)
+            if is_request and since <= cause.until and cause.time <= told.time + ROUNDING_S:
+                true |= self._names(cause, cause.time, told.author)
+        if self._output.may_be_on_trial(since, told.time):
+            true.add(UNKNOWN)
+        if self._channel.role == "group" or self._channel.path in self._output.journal.derived:
+            true.add("members")
+        if self._channel.role == "pulse" and not told.value:
+            true.add("device")  # it switches itself off
+        return true or {UNKNOWN}  # other laws judge a value that the device does not have
+
+    def _leads_to(self, move: Move, value: Any) -> bool:
+        if self._channel.role in _MOTORS or self._channel.role in ("pulse", "action"):
+            return True
+        step = 1 if self._channel.attributes.get("kind") == "brightness" else 0
+        return bool(move.value in (value, value - step))
+
+    def _last_seen_otherwise(self, told: Told) -> float:
+        """Return the end of the last other value that the house has surely seen. For a motor, that of its last rest."""
+        route = self._output.route
+        ends = [-math.inf]
+        for move, after in pairwise(self._channel.moves):
+            is_seen = min(after.time, told.time) - move.time > REACTION_S and route.is_clear(move.time)
+            if is_seen and after.time <= told.time and not self._is_near(move.value, told.value):
+                ends.append(after.time)
+        if self._channel.role in _MOTORS:  # it is still at rest when it gets its target
+            return max((move.time for move in self._moves if move.time <= ends[-1]), default=-math.inf)
+        return ends[-1]
+
+    def _is_near(self, true: Any, shown: Any) -> bool:
+        if self._channel.attributes.get("contacts"):
+            return bool(true) == bool(shown) or shown not in (0, 100)
+        return bool(true in (shown, shown - 1) if self._channel.attributes.get("kind") == "brightness" else true == shown)
+
+    def of_move(self, move: Move, rule: str) -> set[str]:
+        """Return the explanations that are true of a move. A rule's is true only of the one named `rule`."""
+        output = self._output
+        faults = output.route.between(move.time, move.time + REACTION_S)
+        hidden = {UNKNOWN, "outage"} if any(fault.kind not in _KEEP_RECORDS for fault in faults) else set()
+        if move is self._channel.moves[0]:
+            return {UNKNOWN}
+        if move.cause == "obstacle":
+            return {"device"} | hidden
+        if move.cause == "power":
+            return {"outage", UNKNOWN} | (set() if output._is_seen_cut(move.time) else {"device"})
+        if move.cause == "hand":
+            return {"device"} | hidden | self._of_writes_before(move, rule)
+        if move.cause == "group":
+            return self._of_relatives(move, rule) | hidden
+        true = self._of_write(move, rule)
+        if faults and all(fault.kind == "stopped" for fault in faults) and "fail-safe at a stop" in true:
+            return true
+        return true | hidden | ({"device"} if hidden and len(output.hosts) > 1 else set())
+
+    def _of_write(self, write: Move, rule: str) -> set[str]:
+        output = self._output
+        if "turn" in self._channel.attributes:
+            return {"controller"} | self._fail_safes(write.time)
+        true = set()
+        for cause in self._causes:
+            if _fits(output, cause, write):
+                true |= self._names(cause, write.time, rule)
+        dimmer = output.journal.channels.get(f"{self._channel.path}.brightness")
+        for dimming in dimmer.writes if dimmer is not None else ():
+            if dimming.time == write.time and dimmer is not None:
+                true |= _History(Demands(output.journal, dimmer))._of_write(dimming, rule)
+        return true
+
+    def _of_writes_before(self, move: Move, rule: str) -> set[str]:
+        """A wall switch looks like the answer to a write that is still awaited."""
+        true = set()
+        for write in self._moves:
+            is_awaited = write in self._channel.ignored or move.time - write.time <= SETTLE_S + POLL_S
+            if write.cause == "agent" and write.time <= move.time and is_awaited:
+                true |= {UNKNOWN} | self._of_write(write, rule)
+        return true
+
+    def _of_relatives(self, move: Move, rule: str) -> set[str]:
+        """Return the causes of the group's move that has switched a member, or the other way round."""
+        true = set()
+        for other in self._output.beside("relay" if self._channel.role == "group" else "group"):
+            for its_move in other.channel.moves:
+                if its_move.time == move.time and its_move.cause != "group":
+                    true |= _History(other).of_move(its_move, rule)
+        return true
+
+    def _names(self, cause: Cause, time: float, rule: str) -> set[str]:
+        output = self._output
+        names = set(_NAMES[cause.why])
+        if _FAIL_SAFE in names:
+            return self._fail_safes(time)
+        if cause.sensor and rule and cause.why == "rule" and not self._may_act(rule, cause):
+            return set()
+        if not all(route.is_clear(time) for route in output.routes):  # a wish or a hold may go out anew, or late
+            if names & {"rule", "end of a hold"}:
+                names |= {"rule", "end of a hold", "restore"}
+            if "hold" in names:
+                names.add("restore")
+        return names
+
+    def _may_act(self, rule: str, cause: Cause) -> bool:
+        """Return True for the rule of a cause, and for a rival that gets its turn when that one ends."""
+        rules = self._output.journal.rules
+        named = [one for number, one in enumerate(rules, 1) if rule == f"rule{number}"]
+        return not named or named[0].input == cause.sensor or named[0].form == "sets"
+
+    def _fail_safes(self, time: float) -> set[str]:
+        """Return the reasons for a fail-safe value that the faults at this time allow."""
+        faults = self._output.journal.troubles(time, time + REACTION_S)
+        stops = [fault for fault in faults if fault.kind == "stopped" and abs(time - fault.begin) <= REACTION_S]
+        true = {"fail-safe without a writer"}
+        if stops or len(self._output.hosts) > 1:
+            true.add("fail-safe at a stop")
+        if any(fault.program.startswith("node@") or not fault.program for fault in faults):
+            true.add("fail-safe without a node")
+        if self._output.may_be_on_trial(time, time):
+            true.add("fail-safe in a trial")
+        return true
+
+    def _was_chosen(self, told: Told) -> bool:
+        """Return True if a person has chosen a value, and has not surely chosen another one since."""
+        output = self._output
+        if told.author == "device" or output.channel is not output.main or self._channel.role in _MOTORS:
+            return True
+        if output.beside("group") or output.beside("relay") and self._channel.role == "group":
+            return True
+        for command in reversed([command for command in output.commands if command.time <= told.time]):
+            if command.value == told.value:
+                return True
+            if is_confirmed(output, command) and output.route_of(command).deadline(command.time) < told.time:
+                return False
+        return False
