@@ -163,9 +163,9 @@ class Demands:
     def _is_choice(self, move: Move) -> bool:
         if move.cause != "power":
             return move.cause in ("hand", "group")
-        return self.main.at(move.time - 0.001) != move.value and not self._is_seen_cut(move.time)
+        return self.main.at(move.time - 0.001) != move.value and not self.is_seen_cut(move.time)
 
-    def _is_seen_cut(self, time: float) -> bool:
+    def is_seen_cut(self, time: float) -> bool:
         """Return True if the agent can tell a power cut from a wall switch: it saw it, or it lost its power too."""
         kind = self.journal.kinds[self.channel.device]
         faults = self.route.between(time, time + NOTICED_S)

@@ -108,8 +108,7 @@ class _History:
     def _leads_to(self, move: Move, value: Any) -> bool:
         if self._channel.role in _MOTORS or self._channel.role in ("pulse", "action"):
             return True
-        step = 1 if self._channel.attributes.get("kind") == "brightness" else 0
-        return bool(move.value in (value, value - step))
+        return self._is_near(move.value, value)
 
     def _last_seen_otherwise(self, told: Told) -> float:
         """Return the end of the last other value that the house has surely seen. For a motor, that of its last rest."""
@@ -126,7 +125,9 @@ class _History:
     def _is_near(self, true: Any, shown: Any) -> bool:
         if self._channel.attributes.get("contacts"):
             return bool(true) == bool(shown) or shown not in (0, 100)
-        return bool(true in (shown, shown - 1) if self._channel.attributes.get("kind") == "brightness" else true == shown)
+        if self._channel.attributes.get("kind") == "brightness":  # it is reported one step off
+            return true in (shown, shown - 1)
+        return bool(true == shown)
 
     def of_move(self, move: Move, rule: str) -> set[str]:
         """Return the explanations that are true of a move. A rule's is true only of the one named `rule`."""
@@ -138,7 +139,7 @@ class _History:
         if move.cause == "obstacle":
             return {"device"} | hidden
         if move.cause == "power":
-            return {"outage", UNKNOWN} | (set() if output._is_seen_cut(move.time) else {"device"})
+            return {"outage", UNKNOWN} | (set() if output.is_seen_cut(move.time) else {"device"})
         if move.cause == "hand":
             return {"device"} | hidden | self._of_writes_before(move, rule)
         if move.cause == "group":
@@ -157,8 +158,10 @@ class _History:
             if _fits(output, cause, write):
                 true |= self._names(cause, write.time, rule)
         dimmer = output.journal.channels.get(f"{self._channel.path}.brightness")
-        for dimming in dimmer.writes if dimmer is not None else ():
-            if dimming.time == write.time and dimmer is not None:
+        if dimmer is None:
+            return true
+        for dimming in dimmer.writes:
+            if dimming.time == write.time:
                 true |= _History(Demands(output.journal, dimmer))._of_write(dimming, rule)
         return true
 
@@ -218,7 +221,7 @@ class _History:
         output = self._output
         if told.author == "device" or output.channel is not output.main or self._channel.role in _MOTORS:
             return True
-        if output.beside("group") or output.beside("relay") and self._channel.role == "group":
+        if self._channel.role == "group" or output.beside("group"):
             return True
         for command in reversed([command for command in output.commands if command.time <= told.time]):
             if command.value == told.value:

@@ -68,7 +68,7 @@ class Attribution(NamedTuple):
     user: str | None = None
     """The login with which the command was written."""
     via: Path | None = None
-    """The command path of the group, the member or the other part that was written."""
+    """The command path of the group or the other part that was written."""
     program: bool = False
     """True if the author is a program rather than a person."""
 

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
+import pytest
 
 from kvnode.client.history import History, Recorded
 from kvnode.core.path import Path
@@ -86,3 +87,44 @@ def test_a_value_that_no_command_has_caused_is_a_report(kv: Kv, fake: FakeClient
     tree(fake, "rules/house.hall")
     fake.put(msgspec.structs.replace(reading(f"{LAMP}.set", False), author="rules/house.hall"))
     assert kv("why", LAMP).out.startswith("home.hall.lamp = true: knx/house reported it at ")
+
+
+def recorded(fake: FakeClient, **record: Any) -> None:
+    """The lamp is on, although the last command of `kv` was false, and that choice is in force."""
+    tree(fake, "kv")
+    fake.put(msgspec.structs.replace(reading(f"{LAMP}.set", False), author="kv"))
+    choice = {"choice": "1", "by": "kv", "since": TIME, "goal": True, "sent": True, "fail_safe": True}
+    fake.put(reading(f"@.commands.knx.house.{LAMP}.set", choice | record))
+
+
+def test_a_fail_safe_value_is_not_a_persons_choice(kv: Kv, fake: FakeClient) -> None:
+    recorded(fake, cause={"reason": "fail_safe_stop", "value": True, "time": TIME})
+    out = kv("why", LAMP).out
+    assert re.match(r"home.hall.lamp = true: it took its fail-safe value at .*, because its agent stopped", out)
+    assert "chose" not in out
+    cause = kv("why", LAMP, "--format", "json").json["cause"]
+    assert cause["origin"] == {"reason": "fail_safe_stop", "value": True, "time": "2026-01-01T00:00:00.000Z"}
+    assert "decision" not in cause
+
+
+@pytest.mark.parametrize("record", [{}, {"cause": {"reason": "of a later version"}}], ids=["earlier", "later"])
+def test_the_record_of_another_version_blames_nobody(kv: Kv, fake: FakeClient, record: dict[str, Any]) -> None:
+    recorded(fake, **record)
+    out = kv("why", LAMP).out
+    assert "the cause is unknown" in out.splitlines()[0]
+    assert bool(record) or "chose" not in out
+
+
+def test_a_reading_from_before_a_stop_mentions_the_fail_safe_value(kv: Kv, fake: FakeClient) -> None:
+    tree(fake, "eva")
+    cause = {"reason": "fail_safe_stop", "value": False, "time": TIME}
+    fake.put(reading(f"@.commands.knx.house.{LAMP}.set", {"choice": None, "cause": cause}))
+    first = kv("why", LAMP).out.splitlines()[0]
+    assert re.match(r"home.hall.lamp = true: eva set it at .*; its agent stopped .* fail-safe value false", first)
+
+
+def test_the_reason_is_that_of_the_run_behind_the_value(kv: Kv, fake: FakeClient) -> None:
+    recorded(fake, cause={"reason": "command", "value": True, "time": TIME, "by": "rules/house.hall"})
+    later = RUN | {"time": TIME.replace(hour=1), "why": "lux < 20 is false", "wrote": {LAMP: False}}
+    fake.put(reading("@.rules.house.hall", {"runs": [later, RUN]}))
+    assert "(while motion and lux < 20)" in kv("why", LAMP).out.splitlines()[0]

@@ -44,6 +44,7 @@ from kvnode.core.ticks import Dot
 from kvnode.data.lateness import delay_of, may_act
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.applied import hashes_in
+from kvnode.model.causes import Attribution, Reason, explain
 from kvnode.model.device_model import find_devices
 from kvnode.model.effects import OPENINGS, Effect, effects_in
 from kvnode.model.health import HostHealth
@@ -497,6 +498,22 @@ def test_a_manual_change_is_shown_only_where_no_rule_has_replaced_it(command: st
     point = SimpleNamespace(command=P(command))
     state = SimpleNamespace(point=point, decision=Decision.from_record(record), safety=None)
     assert decision_row(state).get("who") == who
+
+
+def test_the_causes_of_outputs() -> None:
+    dimmed, stopped, leased = map(Decision.from_record, values_in("causes.jsonl").values())
+    time = datetime(2027, 3, 1, 12, tzinfo=UTC)
+    via = P("home.lamp.brightness.set")
+    assert explain(True, dimmed, None, None) == Attribution(Reason.COMMAND, True, time, "web", "eva", via)
+    assert explain(False, stopped, None, None) == Attribution(Reason.AGENT_STOPPED, False, time)
+    assert explain(7, leased, None, None) == Attribution(Reason.COMMAND, by="pid/house", user="pid-house", program=True)
+
+
+def test_a_record_without_a_cause_is_explained_as_far_as_it_is_conclusive() -> None:
+    (record,) = values_in("safety-due.jsonl").values()
+    assert explain(record["found"], Decision.from_record(record), None, None).reason is Reason.UNKNOWN
+    record = values_in("safety-then.jsonl")[P("@.commands.mqtt.house.home.main.set")]
+    assert explain(False, Decision.from_record(record), None, None).by == "rules/house.leak"
 
 
 def test_a_grant_on_devices_and_the_last_use_of_a_login() -> None:

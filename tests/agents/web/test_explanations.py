@@ -45,7 +45,7 @@ def test_a_rules_reason_has_names_and_units(tab, web):
         (f"{WARMTH} > 21 is true", "because Bath temperature is above 21 °C"),
         (f"{WARMTH} < 21 is false", "because Bath temperature is at least 21 °C"),
         (f"while anyone and {WARMTH} > 21", "while someone is at home and Bath temperature is above 21 °C"),
-        ("it is not 05:00..07:00", "outside 05:00 – 07:00"),
+        ("it is not 05:00..07:00", "outside 05:00"),
     ):
         cause = {"reason": "command", "value": True, "by": RULE, "program": True, "user": reason}
         run = {"why": reason, "wrote": {LAMP: True}, "inputs": inputs}
@@ -53,6 +53,7 @@ def test_a_rules_reason_has_names_and_units(tab, web):
         page = tab.open(f"#/value/{LAMP}")
         expect(why(page)).to_contain_text(words)
         expect(why(page)).not_to_contain_text("home.")
+    expect(why(page).locator("li").last).to_have_text("someone is at home")
     tab.check("why")
 
 

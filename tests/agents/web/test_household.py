@@ -83,7 +83,12 @@ def test_a_devices_page_explains_it_and_moves_it_to_another_room(tab, web):
     expect(page.locator("h1")).to_have_text("Ceiling lamp")
     expect(page.get_by_text("Linkquality")).to_be_hidden()
     page.get_by_text("Settings and diagnostics").click()
-    for text in ("Set to on by the rule evening", "sensor detects motion", "on requested by the rule evening", "Linkquality"):
+    for text in (
+        "Set to on by the rule evening",
+        "sensor detects motion",
+        "on requested by the rule evening",
+        "Linkquality",
+    ):
         expect(page.get_by_text(text).first).to_be_visible()
     expect(page.locator(".card", has_text="Used by").get_by_role("link")).to_have_text(["Rule eveningsets it"])
     expect(page.get_by_text("Conflict policy")).to_be_hidden()

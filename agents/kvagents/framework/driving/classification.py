@@ -178,11 +178,18 @@ def note_arrival(part: PartState, now: float) -> None:
     reports.note_arrival()
     if travel is None:
         return
-    if travel.has_moved or now >= travel.begun + SETTLE_S:
+    if _may_have_arrived(part, travel) or now >= travel.begun + SETTLE_S:
         reports.end_travel()
     else:
         travel.is_announced = True
         travel.until = travel.begun + min(_usual_s(travel.start, travel.end), part.traits.habits.patience_s or math.inf)
+
+
+def _may_have_arrived(part: PartState, travel: Travel) -> bool:
+    """Return False for a blind that has hardly left its start. That move may still belong to its last command."""
+    if not travel.has_moved or travel.start is None or part.traits.habits.is_door:
+        return travel.has_moved
+    return abs(travel.end - travel.nearest) < abs(travel.start - travel.nearest)
 
 
 def note_progress(part: PartState, now: float) -> None:

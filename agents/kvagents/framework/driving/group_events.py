@@ -16,6 +16,7 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState, SharedWrite
 from kvagents.framework.driving.target import Cause
+from kvnode.model.causes import Attribution, Reason
 from kvnode.model.outcomes import Result, unmarked
 
 
@@ -113,7 +114,8 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
     """Expect a write to a member to change the state of this group, and do not try to undo that."""
     power = write.traits.habits.power(write.delivery.value)
     for part in device.parts.values():
-        part.reports.expect_from_part(classification.effect_of(write, power if part is part.main else None, device.now))
+        effect = classification.effect_of(write, power if part is part.main else None, device.now)
+        part.reports.expect_from_part(effect._replace(cause=Attribution(Reason.MEMBERS)))  # any of them may be the last
         if groups.is_against(write, part):
             groups.give_way(part, device.sender)
 

@@ -30,7 +30,8 @@ def announce(driver: Driver) -> list[tuple[Driver, SharedWrite]]:
     delivery = driver.part.writing
     if relatives is None or delivery is None:
         return []
-    write = SharedWrite(driver.part.traits, delivery, attribution.of_write(driver.part, delivery, driver.link.wall()))
+    cause = attribution.of_write(driver.part, delivery, driver.link.wall())
+    write = SharedWrite(driver.part.traits, delivery, cause)
     for group in _one_for_each_device(driver, relatives.groups):
         group.dispatch(DeviceMachine.member_writes, write)
     return [(member, write) for member in _one_for_each_device(driver, relatives.members)]

@@ -327,6 +327,9 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     return { repeat: t("repeated"), else: t("otherwise") }[why] ?? why;
   }
 
+  /** An input that combines a selection, with the value that a run has found. @type {(name: string, value: any) => string} */
+  const groupInput = (name, value) => (typeof value === "boolean" ? state(name, value) : `${token(name)} ${t("was {value}", { value: shown(value) })}`);
+
   const moment = (/** @type {string} */ one) => (/^every\b/.test(one) ? time(one) : /^\d/.test(one) ? t("at {time}", { time: time(one) }) : t("at {daylight}", { daylight: time(one) }));
   const triggers = [
     ...clause("at", moment),
@@ -356,7 +359,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
     ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it."), ...afterHold()] : []),
   ];
-  return { text: sentences.join(" "), reason, formula, follower: followsWeek ? called(followers[0][0]) : "", inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
+  return { text: sentences.join(" "), reason, groupInput, follower: followsWeek ? called(followers[0][0]) : "", inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
 }
 
 /**
@@ -364,7 +367,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
  * @param {Parameters<typeof explain>[0]} kv
  * @param {Record<string, {of: string}>} inputs
  * @param {Parameters<typeof explain>[2]} pointAt
- * @returns {{reason: (why: string) => string, formula: (name: string) => string}}
+ * @returns {{reason: (why: string) => string, groupInput: (name: string, value: any) => string}}
  */
 export function explainRun(kv, inputs, pointAt) {
   const use = Object.fromEntries(Object.entries(inputs).map(([name, input]) => [name, String(input.of)]));

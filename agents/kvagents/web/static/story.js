@@ -80,7 +80,7 @@ let hasAskedForSentences = false;
  * Words for the reason and the inputs of a rule's run, as the page Rules has them.
  * @param {Record<string, {of: string}>} inputs
  * @param {(path: string) => string} called
- * @returns {{reason: (why: string) => string, formula: (name: string) => string} | undefined}
+ * @returns {{reason: (why: string) => string, groupInput: (name: string, value: any) => string} | undefined}
  */
 function runInWords(inputs, called) {
   if (!hasAskedForSentences) import(RULE_SENTENCES).then((module) => ((sentences = module), changed()), () => (hasAskedForSentences = false));
@@ -128,7 +128,9 @@ function soon(time) {
  */
 export function logbookList(lines, devices, own) {
   const called = (/** @type {string} */ path) => spokenNames(devices).get(path) ?? spokenName(path);
-  const name = (/** @type {string} */ path) => (path.includes(" ") ? runInWords({ group: { of: path } }, called)?.formula("group") : html`<a href=${href(path)}>${called(path)}</a>`);
+  const name = (/** @type {string} */ path) => html`<a href=${href(path)}>${called(path)}</a>`;
+  const inputInWords = (/** @type {{of: string, value: any}} */ input) =>
+    input.of.includes(" ") ? runInWords({ group: input }, called)?.groupInput("group", input.value) : html`${name(input.of)} ${t("was {value}", { value: valueOf(input.of, input.value) })}`;
   const dayOf = (/** @type {Logged | undefined} */ one) => one && localTime(one.time).slice(0, 10);
   const line = (/** @type {Logged} */ one, /** @type {number} */ at) => {
     const value = valueOf(one.path, one.value);
@@ -136,7 +138,7 @@ export function logbookList(lines, devices, own) {
     const isRequest = one.sort === "asked" && about(one.path).source?.accepts === "action";
     const by = isSensed ? "" : isRequest ? t("requested by {who}", { who: who(one.by) }) : causeInWords(one.cause, one.by === "kvnode" ? "" : one.by);
     const reason = one.why && !one.inputs.length ? runInWords({}, called)?.reason(one.why) : "";
-    const inputs = one.inputs.map((input) => html`<br />${name(input.of)} ${t("was {value}", { value: valueOf(input.of, input.value) })}`);
+    const inputs = one.inputs.map((input) => html`<br />${inputInWords(input)}`);
     return html`${dayOf(one) === dayOf(lines[at - 1]) ? nothing : html`<li class="day">${formatted(one.time, locale, { weekday: "long", day: "numeric", month: "long" })}</li>`}
       <li><time class="quiet">${clock(one.time, true)}</time><div>
         ${one.path === own ? nothing : html`${name(one.path)}: `}<b>${value}</b>
@@ -243,7 +245,7 @@ export class Story {
     const cause = origin ?? { reason: "command", by: row.author };
     const isDisobeyed = command && !safety && !isRelease(command) && origin?.reason === "unknown" && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value);
     const words = rule?.run?.why && runInWords(rule.run.inputs ?? {}, spokenName);
-    const input = (/** @type {[string, any]} */ [name, one]) => html`<li class="quiet">${one.of.includes(" ") ? words.formula(name) : html`<a href=${href(one.of)}>${spokenName(one.of)}</a>`} ${t("was {value}", { value: one.trouble ?? withUnit(one, about(one.of)) })}</li>`;
+    const input = (/** @type {[string, any]} */ [name, one]) => html`<li class="quiet">${one.of.includes(" ") ? words.groupInput(name, one.trouble ?? one.value) : html`<a href=${href(one.of)}>${spokenName(one.of)}</a> ${t("was {value}", { value: one.trouble ?? withUnit(one, about(one.of)) })}`}</li>`;
     return html`<section class="card">
       <h2>${t("Why")}</h2>
       <ul class="chain">

@@ -1,0 +1,114 @@
+"""``kv why`` and the logbook name the true cause of each change, and the law catches them if they do not."""
+
+from __future__ import annotations
+
+from itertools import groupby
+
+import pytest
+
+from kvhouse.testing import play
+from kvhouse.testing.search import breaches
+from kvnode.model.causes import Reason
+from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
+
+pytestmark = pytest.mark.slow
+
+LAW = "explanations_are_true"
+HOUSE = """
+    hosts pi
+    device bus {bus} on pi
+    relay home.valve on bus {{fail_safe: false, fail_safe_after: 5}}
+    contact home.dry on bus
+    contact home.leak on bus
+    rule home.valve follows home.dry
+    rule home.valve is locked while home.leak
+    agent rules house on pi
+    agent series house on pi
+    run 16 s
+"""
+STOP = "set home.valve true; run 10 s; stop BUS/bus; run 1 s; start BUS/bus"
+HOLD = "turn home.dry true; run 10 s; hold home.valve false for 20 s; run 30 s"
+STORIES = {
+    "a stop": (STOP, ["person", "fail-safe at a stop"]),
+    "a lease": ("set home.valve true for 20 s; run 30 s", ["person", "fail-safe without a writer"]),
+    "a hold": (HOLD, ["rule", "hold", "end of a hold"]),
+    "a release": (f"{HOLD.replace('20 s', '60 s')}; release home.valve", ["rule", "hold", "end of a hold"]),
+    "a leak": (
+        "set home.valve true; run 10 s; turn home.leak true; run 10 s; turn home.leak false",
+        ["person", "safety rule", "end of a hold"],
+    ),
+    "a wall switch": ("set home.valve true; run 10 s; turn home.valve false", ["person", "device"]),
+    "a power cut": (
+        "turn home.dry true; run 10 s; hold home.valve true for 200 s; power off bus; run 40 s; power on bus",
+        ["rule", "outage", "restore"],
+    ),
+}
+
+
+def house(steps: str, bus: str) -> str:
+    return HOUSE.format(bus=bus) + steps.replace("; ", "\n").replace("BUS", bus) + "\nrun 20 s\ncheck laws"
+
+
+def logged(text: str, path: str) -> list[str]:
+    """Return the causes in the logbook, without that of the first reading."""
+    lines = sorted(told for told in play(text).logbook if told.path == path)
+    return [told.cause for told in lines[1:]]
+
+
+@pytest.mark.parametrize(
+    ("story", "bus"),
+    [*((story, "mqtt") for story in STORIES), ("a stop", "gpio"), ("a hold", "modbus"), ("a wall switch", "knx")],
+)
+def test_each_change_is_logged_with_its_cause(story: str, bus: str) -> None:
+    steps, causes = STORIES[story]
+    assert logged(house(steps, bus), "home.valve") == causes
+
+
+def test_an_agent_without_a_node_records_why_it_has_fallen_back() -> None:
+    journal = play(house("set home.valve true; run 10 s; stop node@pi; run 20 s; start node@pi", "modbus"))
+    causes = (told.cause for look in journal.looks for told in look.told if told.cause != "choice")
+    assert [cause for cause, _ in groupby(causes)][-2:] == ["person", "fail-safe without a node"]
+
+
+def test_a_command_for_a_group_is_the_cause_of_its_members() -> None:
+    text = """
+        hosts pi
+        device bus mqtt on pi
+        relay home.den.left on bus {kind: light}
+        relay home.den.right on bus {kind: light}
+        group home.den.all on bus
+        entry @.about.home.den.all {members: [home.den.left, home.den.right]}
+        agent series house on pi
+        run 16 s
+        set home.den.all true
+        run 30 s
+        turn home.den.left false
+        check laws
+    """
+    assert logged(text, "home.den.left") == ["person", "device"]
+
+
+def calls_all(reason: Reason):
+    return lambda original: lambda *args: original(*args)._replace(reason=reason, by="user")
+
+
+OF_WRITE = f"{DRIVING}.attribution.of_write"
+BUGS = {
+    "a fail-safe value is a person's": ("a stop", Bug(0, LAW, {OF_WRITE: calls_all(Reason.COMMAND)})),
+    "its choice is still shown": ("a stop", Bug(0, LAW, {"kvnode.client.rows._has_lost_choice": returns(False)})),
+    "a write is a wall switch": ("a hold", Bug(0, LAW, {OF_WRITE: calls_all(Reason.DEVICE)})),
+    "a wall switch goes unexplained": (
+        "a wall switch",
+        Bug(0, LAW, {f"{DRIVING}.attribution.note_origin": returns(None)}),
+    ),
+    "the logbook ignores the record": (
+        "a leak",
+        Bug(0, LAW, {"kvagents.series.logbook.Logbook._noted": returns(None)}),
+    ),
+}
+
+
+@pytest.mark.parametrize(("story", "bug"), BUGS.values(), ids=BUGS)
+def test_the_law_catches_a_false_explanation(story: str, bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
+    plant(bug, monkeypatch)
+    assert [broken.law for broken in breaches(house(STORIES[story][0], "mqtt"))] == [LAW]
