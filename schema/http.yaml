@@ -797,9 +797,10 @@ components:
     Cause:
       type: object
       properties:
+        origin: {type: object, description: "The cause of an output's value: reason, and where they apply value, time, by, user, program and via."}
         command: {type: object, description: "The last command: path, value, time, author and outcome."}
-        rule: {type: object, description: "The name of the rule that gave it, and that run."}
-        agent: {type: object, description: "The name of the controller that gave it, and its reasons."}
+        rule: {type: object, description: "The name of the rule behind the value, and that run."}
+        agent: {type: object, description: "The name of the controller behind the value, and its reasons."}
       additionalProperties: true
     Logbook:
       type: object
@@ -810,13 +811,14 @@ components:
           type: array
           items:
             type: object
-            required: [time, path, value, sort, by, why, inputs]
+            required: [time, path, value, sort, by, cause, why, inputs]
             properties:
               time: {$ref: "#/components/schemas/Time"}
               path: {type: string}
               value: {}
               sort: {enum: [changed, asked, busy], description: "asked: an action or a press. busy: the rest of the hour is left out."}
-              by: {type: string, description: "A user, a program, device if there was no command, or empty if unknown."}
+              by: {type: string, description: "A user, a program, kvnode if nobody has asked for it, device for a change there, or empty."}
+              cause: {type: string, description: "The kind of cause, as in the reason of an origin."}
               why: {type: string, description: "The rule's reason, if the user may read its state."}
               inputs: {type: array, items: {type: object, required: [of, value], properties: {of: {type: string}, value: {}}}}
     Totals:

@@ -180,6 +180,8 @@ class Modbus(SimulatedDevice):
 
     kind = "modbus"
     roles = ("relay", "action", "setpoint", "contact", "sensor")
+    most = 0xFFFF
+    """Its setpoints go no higher than this."""
 
     def entry(self, channel: Channel) -> dict[str, Any]:
         """Return the entry of a register."""
@@ -221,6 +223,8 @@ class Modbus(SimulatedDevice):
             raise Failed("refused", "the device refuses")
         for channel, value in zip(self.channels[address:], values, strict=False):
             self.record(channel, bool(value) if table.has_bits else value, "agent")
+            if channel.role == "setpoint" and value > self.most:
+                self.record(channel, self.most, "limit")
 
 
 class Knx(SimulatedDevice):

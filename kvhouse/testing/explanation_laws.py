@@ -1,6 +1,6 @@
 """Each explanation names the true cause. Pure; it shares no code with nodes or agents.
 
-A device knows what has moved it: a hand, a loss of power, an obstacle, its group, or a write. ``causes`` knows why a
+A device knows what has moved it: a hand, a loss of power, an obstacle, its limit, its group, or a write. ``causes`` knows why a
 write was made. An explanation may name any move since the last other value that the house has surely seen.
 """
 
@@ -136,6 +136,8 @@ class _History:
         hidden = {UNKNOWN, "outage"} if any(fault.kind not in _KEEP_RECORDS for fault in faults) else set()
         if move is self._channel.moves[0]:
             return {UNKNOWN}
+        if move.cause == "limit":
+            return {"limit"} | hidden
         if move.cause == "obstacle":
             return {"device"} | hidden
         if move.cause == "power":

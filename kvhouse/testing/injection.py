@@ -10,6 +10,7 @@ from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from .demands import Demands
+from .explanation_laws import judged
 from .journal import Journal
 from .laws import COMMAND_AGE_S, POLL_S, REACTION_S, _channels, broken_laws
 from .scenario import MORE_LAWS
@@ -28,6 +29,7 @@ LASTING: Final = "a missing write leaves a device wrong for over a minute"
 NEAR_FAULT: Final = "the same, near a fault"
 LASTING_S: Final = 60.0
 SILENT: Final = "no error ever opens"
+_CAUSES: Final = ("person", "rule", "hold", "end of a hold", "safety rule", "restore", "fail-safe at a stop", "device")
 
 
 class Share(NamedTuple):
@@ -153,3 +155,15 @@ def _with_moves(journal: Journal, channel: Channel, moves: list[Move]) -> Journa
         for look in journal.looks
     ]
     return replace(journal, channels=journal.channels | {path: changed}, looks=looks)
+
+
+def false_explanations(journals: Iterable[Journal]) -> Share:
+    """Give each explanation each other cause in turn, and return the share of those that the law rejects."""
+    tried = 0
+    caught = 0
+    for journal in journals:
+        for told, true in judged(journal):
+            lies = set() if told.cause == "choice" else set(_CAUSES) - {told.cause}
+            tried += len(lies)
+            caught += len(lies - true)
+    return Share(caught, tried)

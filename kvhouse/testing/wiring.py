@@ -25,7 +25,7 @@ Role = Literal[
 
 The others are inputs. An `alarm` is a contact that speaks once at each change, and answers no question.
 """
-Cause = Literal["agent", "hand", "power", "motor", "obstacle", "group"]
+Cause = Literal["agent", "hand", "power", "motor", "obstacle", "group", "limit"]
 """A motor gets its target from the agent or by hand, and then has each position from the `motor`."""
 
 

@@ -6,7 +6,9 @@ from itertools import groupby
 
 import pytest
 
-from kvhouse.testing import play
+from kvhouse.testing import injection, play
+from kvhouse.testing.explanation_laws import explanations_are_true
+from kvhouse.testing.scenario import LawsBroken
 from kvhouse.testing.search import breaches
 from kvnode.model.causes import Reason
 from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
@@ -86,6 +88,23 @@ def test_a_command_for_a_group_is_the_cause_of_its_members() -> None:
         check laws
     """
     assert logged(text, "home.den.left") == ["person", "device"]
+
+
+def test_a_setpoint_that_stops_at_the_limit_of_its_device(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvhouse.testing.devices.Modbus.most", 16)
+    text = house("setpoint home.current on bus; run 10 s; set home.current 32; run 20 s", "modbus")
+    try:
+        journal = play(text)
+    except LawsBroken as error:  # the other laws expect devices to obey
+        journal = error.journal
+    assert list(explanations_are_true(journal)) == []
+    told = [*journal.looks[-1].told, *journal.logbook]
+    assert [one.cause for one in told if (one.path, one.value) == ("home.current", 16)] == ["limit", "limit"]
+
+
+def test_no_other_cause_passes_in_a_sound_house() -> None:
+    share = injection.false_explanations([play(house(STORIES["a leak"][0], "mqtt"))])
+    assert share.caught == share.tried > 50
 
 
 def calls_all(reason: Reason):

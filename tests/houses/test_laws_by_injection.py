@@ -71,9 +71,13 @@ def test_faults_give_a_door_at_most_a_minute(car, held_at, opened_at, has_cause)
 @pytest.mark.timeout(7200)
 def test_the_shares_in_random_houses(capsys: pytest.CaptureFixture[str]) -> None:
     seeds = seed_range(os.environ.get("SEEDS", "1..70"))
-    shares = injection.shares((play(generate_in_turn(seed), seed=seed) for seed in seeds), random.Random(1))
+    journals = [play(generate_in_turn(seed), seed=seed) for seed in seeds]
+    shares = injection.shares(journals, random.Random(1))
+    explanations = injection.false_explanations(journals)
     with capsys.disabled():
         say("".join(f"\n{kind}: {share}" for kind, share in shares.items()))
+        say(f"an explanation names another cause: {explanations}")
+    assert explanations.caught >= 0.8 * explanations.tried
     assert shares[injection.FLIP].caught >= 0.85 * shares[injection.FLIP].tried
     assert shares[injection.LASTING].caught >= 0.8 * shares[injection.LASTING].tried
     for kind in (injection.OPENED, injection.REPEATED):

@@ -189,7 +189,7 @@ def _may_have_arrived(part: PartState, travel: Travel) -> bool:
     """Return False for a blind that has hardly left its start. That move may still belong to its last command."""
     if not travel.has_moved or travel.start is None or part.traits.habits.is_door:
         return travel.has_moved
-    return abs(travel.end - travel.nearest) < abs(travel.start - travel.nearest)
+    return _is_closer(travel.end, travel.start, travel.nearest)
 
 
 def note_progress(part: PartState, now: float) -> None:

@@ -258,6 +258,14 @@ def test_a_tilt_waits_for_the_travel_that_a_button_has_started(values):
     assert blind.written == [True, 30]
 
 
+def test_a_blind_has_not_arrived_if_its_target_is_announced_just_after_a_first_step():
+    blind = venetian()
+    blind.command(on=20)
+    travels(blind, 90, 20, every_s=0.1)
+    travels(blind, 80, 60, 40, 20)
+    assert (blind.decision().by, blind.decision().cause["by"]) == ("eva", "eva")
+
+
 def test_a_tilt_that_has_just_gone_out_is_set_again_after_the_travel():
     blind = venetian()
     blind.wish(tilt=30)
