@@ -1,7 +1,8 @@
 """Each explanation names the true cause. Pure; it shares no code with nodes or agents.
 
-A device knows what has moved it: a hand, a loss of power, an obstacle, its limit, its group, or a write. ``causes`` knows why a
-write was made. An explanation may name any move since the last other value that the house has surely seen.
+A device knows what has moved it: a hand, a loss of power, an obstacle, its limit, its group, or a write.
+``causes`` knows why a write was made. An explanation may name any move since the last other value that the house has
+surely seen.
 """
 
 from __future__ import annotations
@@ -91,7 +92,7 @@ class _History:
         since = self._last_seen_otherwise(told)
         true = set()
         for move in self._moves:
-            if since <= move.time <= told.time + 1 and self._leads_to(move, told.value):
+            if since <= move.time <= told.time + ROUNDING_S and self._leads_to(move, told.value):
                 true |= self.of_move(move, told.author)
         for cause in self._causes:  # a request for the value that a device has already need not reach it
             is_request = cause.why in _REQUESTS and self._is_near(cause.value, told.value)
@@ -116,7 +117,7 @@ class _History:
         ends = [-math.inf]
         for move, after in pairwise(self._channel.moves):
             is_seen = min(after.time, told.time) - move.time > REACTION_S and route.is_clear(move.time)
-            if is_seen and after.time <= told.time and not self._is_near(move.value, told.value):
+            if is_seen and after.time <= told.time + ROUNDING_S and not self._is_near(move.value, told.value):
                 ends.append(after.time)
         if self._channel.role in _MOTORS:  # it is still at rest when it gets its target
             return max((move.time for move in self._moves if move.time <= ends[-1]), default=-math.inf)
@@ -190,7 +191,7 @@ class _History:
         names = set(_NAMES[cause.why])
         if _FAIL_SAFE in names:
             return self._fail_safes(time)
-        if cause.sensor and rule and cause.why == "rule" and not self._may_act(rule, cause):
+        if cause.why == "rule" and not self._may_act(rule, cause):
             return set()
         if not all(route.is_clear(time) for route in output.routes):  # a wish or a hold may go out anew, or late
             if names & {"rule", "end of a hold"}:
@@ -202,7 +203,7 @@ class _History:
     def _may_act(self, rule: str, cause: Cause) -> bool:
         """Return True for the rule of a cause, and for a rival that gets its turn when that one ends."""
         rules = self._output.journal.rules
-        named = [one for number, one in enumerate(rules, 1) if rule == f"rule{number}"]
+        named = [entry for number, entry in enumerate(rules, 1) if rule == f"rule{number}"]
         return not named or named[0].input == cause.sensor or named[0].form == "sets"
 
     def _fail_safes(self, time: float) -> set[str]:

@@ -352,8 +352,10 @@ def _continues(page: _Page, point: Point, item: Change, cause: Attribution) -> b
     pause = timedelta(microseconds=micros(item.time) - page.time)
     if longest is None or pause > longest or _name_of(cause) != _name_of(page.cause):
         return False
+    if point.kind_name == "brightness" and pause < DIMMING:
+        return True
     is_same_move = cause.time == page.cause.time or cause.reason in OBSERVED
-    return (is_same_move and point.source is not None) or (point.kind_name == "brightness" and pause < DIMMING)
+    return is_same_move and point.source is not None
 
 
 def _is_colour(value: Any) -> bool:

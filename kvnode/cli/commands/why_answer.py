@@ -72,7 +72,9 @@ def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) 
     origin = cause.origin
     written = clock(version.time, now, zone)
     if origin is None:
-        verb = "deleted" if version.deleted else "set" if cause.verdict is None else "reported"
+        verb = "set" if cause.verdict is None else "reported"
+        if version.deleted:
+            verb = "deleted"
         who = _actor(cause, _who(unmarked(version.author), version.principal))
         return [f"{who} {verb} it {written}{_grounds(cause)}"]
     decision = cause.decision

@@ -17,6 +17,19 @@ pytestmark = [pytest.mark.integration, pytest.mark.proof, NEEDS, pytest.mark.nee
 
 HOUSE = 'agents: {mqtt: {}, rules: {}, series: {pattern: "home.#"}}\n'
 RULE = "rules: {night: {while: home.window.door, do: {home.lamp.light: true}}}\n"
+FAIL_SAFE = """
+values:
+  home.plug:
+    kind: switch
+    set: true
+    mqtt:
+      topic: zigbee2mqtt/Lamp
+      field: state
+      table: {"ON": true, "OFF": false}
+      command_topic: zigbee2mqtt/Lamp/set
+      command_field: state
+      fail_safe: false
+"""
 SIDE = {"name": "Side", "unique_id": "side", "device_class": "garage", "command_topic": "zigbee2mqtt/side/set"}
 SIDE |= {"device": {"name": "Opener 7", "identifiers": ["side"]}}
 
@@ -28,6 +41,35 @@ def publish(house, login, topic, payload):
 
 def owners_link(house):
     return "#" + (house.root / "kvnode/admin/login-link").read_text().strip().partition("#")[2]
+
+
+def test_all_readers_name_the_fail_safe_value_of_an_ended_lease(real_house, chromium):
+    house = real_house
+    house.write(HOUSE)
+    with house.up("--compact"):
+        login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
+        with Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway:
+            lamp = gateway.join(LAMP, "Lamp")
+            house.write(FAIL_SAFE, "safe.yaml")
+            house.apply()
+            lamp.report("genOnOff", onOff=0)
+            house.until("home.plug", False)
+            house.kv("set", "home.plug", "true", "--ttl", "2")
+            wait_for(lambda: "fail-safe value" in house.kv("why", "home.plug"), "the fail-safe value")
+            assert not lamp.is_on
+            house.kv("set", "home.plug", "true")
+            house.until("home.plug", True)
+            why = house.kv("why", "home.plug")
+            assert "owner (kv) set it" in why
+            assert "the series agent records it" in why
+            assert "true" in house.kv("series", "query", "home.plug")
+            with new_tab(chromium, house.url, viewport=PHONE) as tab:
+                page = tab.open(owners_link(house))
+                expect(page.locator(".nav")).to_be_visible()
+                tab.open("#/value/home.plug")
+                expect(page.locator(".chain")).to_contain_text("Set to on by owner")
+                expect(page.locator(".logbook")).to_contain_text("its fail-safe value, because its last command")
+                tab.check("causes")
 
 
 def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):

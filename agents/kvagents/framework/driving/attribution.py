@@ -36,7 +36,8 @@ def of_write(part: PartState, delivery: Delivery, wall: datetime) -> Attribution
     if delivery.cause is Cause.FAIL_SAFE:
         return Attribution(target.reason or Reason.WRITER_LOST, value, wall)
     of_group = part.reports.group_effect.cause
-    if delivery.cause is Cause.RESTORE and delivery.loss is None and of_group is not None and of_group.value == value:
+    may_stand_for_group = delivery.cause is Cause.RESTORE and delivery.loss is None
+    if may_stand_for_group and of_group is not None and of_group.value == value:
         return of_group
     again = Reason.HOLD_ENDED if delivery.loss is Loss.SAFETY_HOLD else Reason.RESTORE
     command = target.command
