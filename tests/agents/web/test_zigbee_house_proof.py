@@ -60,14 +60,14 @@ def test_all_readers_name_the_fail_safe_value_of_an_ended_lease(real_house, chro
             house.kv("set", "home.plug", "true")
             house.until("home.plug", True)
             why = house.kv("why", "home.plug")
-            assert "owner (kv) set it" in why
+            assert "kv set it" in why
             assert "the series agent records it" in why
             assert "true" in house.kv("series", "query", "home.plug")
             with new_tab(chromium, house.url, viewport=PHONE) as tab:
                 page = tab.open(owners_link(house))
                 expect(page.locator(".nav")).to_be_visible()
                 tab.open("#/value/home.plug")
-                expect(page.locator(".chain")).to_contain_text("Set to on by owner")
+                expect(page.locator(".chain")).to_contain_text("Set to on by someone at the command line")
                 expect(page.locator(".logbook")).to_contain_text("its fail-safe value, because its last command")
                 tab.check("causes")
 
