@@ -50,7 +50,7 @@ def told_by_why(house: House, points: Points, readings: Mapping[Path, Reading], 
         version = state.reading.siblings[0]
         cause = cause_in(state, version)
         yield _told(house.age_s, "kv why", text, version.value, answer(version, cause, now, UTC))
-        if cause.decision.get("level") == "choice":
+        if cause.decision.get("level") == "choice" and cause.decision["value"] is not None:
             yield Told(house.age_s, "kv why", text, cause.decision["value"], "choice", cause.decision["who"])
 
 

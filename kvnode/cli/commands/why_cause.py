@@ -98,7 +98,10 @@ def decider(decision: Mapping[str, Any], now: datetime) -> str:
     if "until" in decision:
         left = time_left((datetime.fromisoformat(decision["until"]) - now).total_seconds())
         return f"{who} holds it at {value} for another {left}{since}"
-    return f"{'someone at the device' if who == DEVICE else who} chose {value}{since}"
+    chooser = "someone at the device" if who == DEVICE else who
+    if decision["value"] is None:
+        return f"{chooser} made the last manual change{since}"
+    return f"{chooser} chose {value}{since}"
 
 
 def _afterwards(decision: Mapping[str, Any]) -> str:

@@ -145,7 +145,7 @@ export default function rules(kv) {
       <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? t("ended") : t("ran")}: ${[run.why, ...(run.chose ?? [])].map(reason).join("; ")}</p>
       ${Object.entries(run.inputs ?? {}).map(([name, one]) => html`<p class="quiet">${one.of.includes(" ") ? groupInput(name, one.trouble ?? one.value) : html`${link(one.of)} ${t("was {value}", { value: one.trouble ?? valueAt(one.of, one.value) })}`}</p>`)}
       ${Object.entries(run.wrote ?? {}).map(([path, value]) => html`<p>${link(path)} ${t("was set to {value}", { value: valueAt(path, value) })}</p>`)}
-      ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>${t("sent to {name}: {message}", { name: path, message: valueAt(path, value) })}</p>`)}
+      ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>${t("sent to {name}: {message}", { name: points().get(path)?.name ?? path, message: valueAt(path, value) })}</p>`)}
     </li>`;
   }
 

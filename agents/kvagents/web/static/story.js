@@ -241,7 +241,7 @@ export class Story {
     const safety = live.get(commandPaths(what.source)[1] ?? "")?.value?.safety;
     const hasNothingToSay = what.source && !command && !safety && (!origin || origin.reason === "unknown");
     if (!row || what.kindName === "week" || hasNothingToSay) return nothing;
-    const isKept = safety && (origin?.reason === "safety" || plain(this.held) === plain(row.value));
+    const isKept = safety && (!origin || origin.reason === "safety" || plain(this.held) === plain(row.value));
     const cause = origin ?? { reason: "command", by: row.author };
     const isDisobeyed = command && !safety && !isRelease(command) && origin?.reason === "unknown" && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value);
     const words = rule?.run?.why && runInWords(rule.run.inputs ?? {}, spokenName);
