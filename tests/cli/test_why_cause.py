@@ -128,3 +128,13 @@ def test_the_reason_is_that_of_the_run_behind_the_value(kv: Kv, fake: FakeClient
     later = RUN | {"time": TIME.replace(hour=1), "why": "lux < 20 is false", "wrote": {LAMP: False}}
     fake.put(reading("@.rules.house.hall", {"runs": [later, RUN]}))
     assert "(while motion and lux < 20)" in kv("why", LAMP).out.splitlines()[0]
+
+
+def test_a_group_without_a_bus_follows_its_members(kv: Kv, fake: FakeClient) -> None:
+    fake.recalled = History(Path.parse("home.all"), None, (), (), "newest", None, False)
+    fake.put(reading("@.about.home.all", {"members": ["home.a"]}))
+    fake.put(reading("@.about.home.a", {"kind": "light"}))
+    fake.put(reading("home.a", True))
+    lines = kv("why", "home.all").out.splitlines()
+    assert lines[0].startswith("home.all = true: it follows its members")
+    assert lines[-1] == "  member    home.a"

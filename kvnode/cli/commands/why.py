@@ -24,6 +24,7 @@ from .why_answer import answer, clock, sentence, writer_of
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
+    from kvnode.cli.output.render import Output
     from kvnode.client import Client, History, Recorded
 
 LIMIT: Final = 100
@@ -72,7 +73,7 @@ async def why(console: Console, path: Path, at: str | None) -> None:
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
     from kvnode.client.house import house_zone
-    from kvnode.client.points import main_part
+    from kvnode.client.points import main_part, members_of
 
     out = console.output()
     async with console.client() as client:
@@ -83,6 +84,9 @@ async def why(console: Console, path: Path, at: str | None) -> None:
             out.one(line, lambda: "\n".join(_past_lines(line, zone)))
             return
         found = await client.history(path, limit=LIMIT)
+        if not found.current and (members := await members_of(client, path)):
+            await _explain_group(out, client, found, members)
+            return
         cause = await cause_of(client, path, found.current[0].version if found.current else None)
         past = None if found.past else no_past(found, is_recorded=await is_recorded(client, found))
     if not found.current and cause.verdict is None:
@@ -95,6 +99,21 @@ async def why(console: Console, path: Path, at: str | None) -> None:
     state = _value(found.current[0]) if found.current else "has no value"
     first = f"{path} {state}: {answer(found.current[0].version if found.current else None, cause, now, zone)}"
     out.one(row, lambda: "\n".join([first, *_lines(found, past, now, zone), *cause.lines(now)]))
+
+
+async def _explain_group(out: Output, client: Client, found: History, members: list[Path]) -> None:
+    """Show a group that no bus has. It has no entry, and so no cause of its own."""
+    state = await client.point(found.path)
+    row = why_row(found) | {"cause": {"origin": Attribution(Reason.MEMBERS).row()}} | state.verdict.row()
+    row["members"] = list(map(str, members))
+    value = "has no value"
+    if state.reading is not None:
+        row["value"] = to_data(state.reading.value)
+        value = f"= {short_value(state.reading.value)}"
+    lines = [f"{found.path} {value}: it follows its members, and kv why explains each of them"]
+    lines.append(f"  quality   {state.verdict}")
+    lines += [f"  member    {member}" for member in members]
+    out.one(row, lambda: "\n".join(lines))
 
 
 async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
