@@ -88,7 +88,9 @@ async def why(console: Console, path: Path, at: str | None) -> None:
             await _explain_group(out, client, found, members)
             return
         cause = await cause_of(client, path, found.current[0].version if found.current else None)
-        past = None if found.past else no_past(found, is_recorded=await is_recorded(client, found))
+        past = None
+        if out.human and not found.past:
+            past = no_past(found, is_recorded=await is_recorded(client, found))
     if not found.current and cause.verdict is None:
         raise CliError(f"no value at {path}, and no record of a delete on this node", Exit.NOT_FOUND)
     cause_row = cause.row()
@@ -103,7 +105,9 @@ async def why(console: Console, path: Path, at: str | None) -> None:
 
 async def _explain_group(out: Output, client: Client, found: History, members: list[Path]) -> None:
     """Show a group that no bus has. It has no entry, and so no cause of its own."""
-    state = await client.point(found.path)
+    from kvnode.client.points import read_point
+
+    state = await read_point(client, found.path)
     row = why_row(found) | {"cause": {"origin": Attribution(Reason.MEMBERS).row()}} | state.verdict.row()
     row["members"] = list(map(str, members))
     value = "has no value"

@@ -152,6 +152,13 @@ def test_stored_travels_and_colours_are_read(rig: Rig) -> None:
     assert rig.lines() == [Line(0, "eva"), Line(BLUE, "eva")]
 
 
+def test_stored_causes_are_read(rig: Rig) -> None:
+    texts = (FilePath(__file__).parent / "fixtures/logbook-causes.jsonl").read_text().splitlines()
+    rig.store.name([(LOGBOOK / LAMP, About(LINES))])
+    rig.store.append(T0, [(LOGBOOK / LAMP, T0 + number * SECOND, text) for number, text in enumerate(texts)])
+    assert rig.lines() == [Line(True, "eva"), Line(False, "kvnode", cause="fail_safe_stop")]
+
+
 def test_a_key_of_a_remote_is_one_line(rig: Rig) -> None:
     rig.write(0, ACTION, "on")
     rig.write(0, ON, True)
