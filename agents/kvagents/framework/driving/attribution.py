@@ -9,7 +9,7 @@ It replaces the person's command as the cause once the valve shows that value, a
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kvagents.framework.driving.classification import Origin
 from kvagents.framework.driving.part.losses import Loss
@@ -19,9 +19,6 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TRAVEL_S
 from kvnode.model.causes import OBSERVED, Attribution, Reason
 from kvnode.model.holds import Decision
-
-if TYPE_CHECKING:
-    from kvagents.framework.driving.device_state import DeviceState
 
 SEEN_WITHIN: Final = timedelta(seconds=TRAVEL_S)
 """A change that one host has seen this soon after another host's write is the effect of that write."""
@@ -61,45 +58,45 @@ def note_accepted(part: PartState, delivery: Delivery, answer: Any, wall: dateti
         _credit_write(part, answer, wall)
 
 
-def note_expected(device: DeviceState, part: PartState, value: Any, *, has_changed: bool) -> None:
+def note_expected(part: PartState, value: Any, now: float, wall: datetime, *, has_changed: bool) -> None:
     """Credit the value that was last written, unless that write was refused or is long past."""
-    if _is_awaited(part, device.now):
-        _credit_write(part, value, device.wall)
+    if _is_awaited(part, now):
+        _credit_write(part, value, wall)
     elif has_changed:
-        note_unexplained(device, part, value)
+        note_unexplained(part, value, wall)
 
 
-def note_unexplained(device: DeviceState, part: PartState, value: Any) -> None:
+def note_unexplained(part: PartState, value: Any, wall: datetime) -> None:
     """Note a value that was not seen to come about. The recorded cause stands if it names this value."""
     current = part.causes.current
     if current is None or not part.traits.habits.is_close(current.value, value):
-        part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
+        part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
-def note_origin(device: DeviceState, part: PartState, origin: Origin, *, is_first: bool) -> None:
+def note_origin(part: PartState, origin: Origin, wall: datetime, *, is_first: bool) -> None:
     """Credit any other change, according to its classification."""
     reports = part.reports
     value = reports.value
     if origin in (Origin.ANSWER, Origin.PROGRESS):
-        _credit_write(part, value, device.wall)
+        _credit_write(part, value, wall)
         return
     effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
     if effect is not None and effect.cause is not None:
         part.causes.note_effect(effect.cause._replace(value=value))
     elif origin is Origin.RETURN:
-        part.causes.note_change(Attribution(Reason.OUTAGE, value, device.wall))
+        part.causes.note_change(Attribution(Reason.OUTAGE, value, wall))
     elif origin is Origin.REVERSAL or (origin is Origin.PERSON and not is_first):
-        part.causes.note_change(Attribution(Reason.DEVICE, value, device.wall))
+        part.causes.note_change(Attribution(Reason.DEVICE, value, wall))
     else:
-        part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
+        part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
-def note_derived(device: DeviceState, part: PartState, value: Any) -> None:
+def note_derived(part: PartState, value: Any, now: float, wall: datetime) -> None:
     """Credit the value of a group that follows from its members."""
     current = part.causes.current
     is_on_its_way = is_number(value) or value == part.reports.expected
-    if is_on_its_way and _is_awaited(part, device.now):
-        _credit_write(part, value, device.wall)
+    if is_on_its_way and _is_awaited(part, now):
+        _credit_write(part, value, wall)
     elif current is None or current.value != value:
         part.causes.note_change(Attribution(Reason.MEMBERS))
 

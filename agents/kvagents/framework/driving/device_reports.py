@@ -61,14 +61,14 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
                 device, written, written.writing
             )  # a rule that reacts to the reading has to know of it
     if is_expected:
-        attribution.note_expected(device, part, value, has_changed=not is_same)
+        attribution.note_expected(part, value, device.now, device.wall, has_changed=not is_same)
         classification.note_arrival(part, device.now)
     elif not is_same and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
-        attribution.note_origin(device, part, origin, is_first=is_first)
+        attribution.note_origin(part, origin, device.wall, is_first=is_first)
         _react(device, part, origin)
     elif before is None:
-        attribution.note_unexplained(device, part, value)
+        attribution.note_unexplained(part, value, device.wall)
     if not is_cached:
         reports.end_blackout()
     if habits.kind == "cover":

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvagents.framework.driving import classification, groups, request_slot, wishes, write_results
+from kvagents.framework.driving import attribution, classification, groups, request_slot, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState, SharedWrite
@@ -118,6 +118,11 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
         part.reports.expect_from_part(effect._replace(cause=Attribution(Reason.MEMBERS)))  # any of them may be the last
         if groups.is_against(write, part):
             groups.give_way(part, device.sender)
+
+
+def derived(device: DeviceState, part: PartState, value: Any) -> None:
+    """Note the value that this group shows because of its members."""
+    attribution.note_derived(part, value, device.now, device.wall)
 
 
 def follow_group(device: DeviceState, part: PartState) -> None:

@@ -21,7 +21,6 @@ from __future__ import annotations
 
 from kvagents.framework.driving import (
     admission,
-    attribution,
     device_reports,
     fail_safe,
     group_events,
@@ -78,7 +77,7 @@ class DeviceMachine(DeviceState):
     group_writes = group_events.group_writes
     group_has_written = group_events.group_has_written
     member_writes = group_events.member_writes
-    derived = attribution.note_derived
+    derived = group_events.derived
 
     # The node comes and goes
     connect = fail_safe.connect
