@@ -102,6 +102,8 @@ class _History:
             true.add(UNKNOWN)
         if self._channel.role == "group" or self._channel.path in self._output.journal.derived:
             true.add("members")
+        if self._channel.role == "action" and self._output.journal.troubles(0, told.time):
+            true.add(UNKNOWN)  # only its last command is known, and that may have failed
         if self._channel.role == "pulse" and not told.value:
             true.add("device")  # it switches itself off
         return true or {UNKNOWN}  # other laws judge a value that the device does not have

@@ -60,6 +60,8 @@ def note_accepted(part: PartState, delivery: Delivery, answer: Any, wall: dateti
 
 def note_expected(part: PartState, value: Any, now: float, wall: datetime, *, has_changed: bool) -> None:
     """Credit the value that was last written, unless that write was refused or is long past."""
+    if part.writing is not None and not has_changed:
+        return  # the bus may yet refuse it
     if _is_awaited(part, now):
         _credit_write(part, value, wall)
     elif has_changed:
@@ -73,11 +75,12 @@ def note_unexplained(part: PartState, value: Any, wall: datetime) -> None:
         part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
-def note_origin(part: PartState, origin: Origin, wall: datetime, *, is_first: bool) -> None:
+def note_origin(part: PartState, origin: Origin, now: float, wall: datetime, *, is_first: bool) -> None:
     """Credit any other change, according to its classification."""
     reports = part.reports
     value = reports.value
-    if origin in (Origin.ANSWER, Origin.PROGRESS):
+    has_arrived = origin is Origin.PERSON and _is_end_of_earlier_move(part, now)
+    if has_arrived or origin in (Origin.ANSWER, Origin.PROGRESS):
         _credit_write(part, value, wall)
         return
     effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
@@ -127,6 +130,13 @@ def _is_awaited(part: PartState, now: float) -> bool:
     return now < reports.expected_since + max(TRAVEL_S, part.traits.habits.asleep_s)
 
 
+def _is_end_of_earlier_move(part: PartState, now: float) -> bool:
+    """Return True if a door has gone where its last write but one sent it, as when the last one was refused."""
+    if not part.traits.habits.is_door or now >= part.tried_at + TRAVEL_S:
+        return False
+    return any(part.has(write.value) for write in part.causes.written[1:])
+
+
 def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
     """Credit the write that has asked for a value. Any other number comes from the last one, as on a motor's way."""
     causes = part.causes
@@ -137,7 +147,7 @@ def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
         if part.traits.habits.is_close(write.value, value):
             causes.note_effect(write._replace(value=value))
             return
-        if is_number(value):
+        if is_number(value) and not part.traits.habits.is_door:
             break
     if isinstance(value, bool | str):
         causes.note_effect(Attribution(Reason.UNKNOWN, value, wall))

@@ -16,7 +16,7 @@ class Causes:
 
     current: Attribution | None = None
     written: tuple[Attribution, ...] = ()
-    """The last two writes, the newest first, unless something else has changed the part since."""
+    """The last two writes, the newest first, as far as they may still explain a change."""
 
     def note_write(self, cause: Attribution) -> None:
         """Note that a write goes out. Another attempt at a value replaces the one before."""
@@ -26,6 +26,8 @@ class Causes:
     def note_effect(self, cause: Attribution) -> None:
         """Note that the part shows a write. One that changes nothing counts only if somebody new has asked for it."""
         current = self.current or UNKNOWN
+        if current.value != cause.value:
+            self.written = self.written[:1]
         is_explained = current.reason is not Reason.UNKNOWN and current.value == cause.value
         is_new_hold = cause.reason is Reason.SAFETY and cause.by != current.by
         if not is_explained or is_new_hold or cause.reason in _REQUESTS:
