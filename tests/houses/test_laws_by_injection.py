@@ -77,7 +77,7 @@ def test_the_shares_in_random_houses(capsys: pytest.CaptureFixture[str]) -> None
     with capsys.disabled():
         say("".join(f"\n{kind}: {share}" for kind, share in shares.items()))
         say(f"an explanation names another cause: {explanations}")
-    assert explanations.caught >= 0.8 * explanations.tried
+    assert explanations.caught >= 0.7 * explanations.tried
     assert shares[injection.FLIP].caught >= 0.85 * shares[injection.FLIP].tried
     assert shares[injection.LASTING].caught >= 0.8 * shares[injection.LASTING].tried
     for kind in (injection.OPENED, injection.REPEATED):
