@@ -212,7 +212,9 @@ class Logbook:
         output.decision = Decision.from_record(record.value)
         output.last = Last.from_record(record.value)
         written = self._pages[path].written if path in self._pages else None
-        if written is None or written.line.sort == "asked" or _is_exact(written.cause, written.line.value):
+        if written is None or written.line.sort == "asked":
+            return
+        if written.cause.value == written.line.value:  # it has its own cause, and this is a later one
             return
         cause = output.cause_of(written.line.value)
         is_in_time = micros((cause.time or record.time) - TOGETHER) <= written.time
@@ -339,11 +341,6 @@ def _name_of(cause: Attribution) -> str:
         return KVNODE
     name = cause.by if cause.program else cause.user or cause.by
     return name[:LONGEST_TEXT]
-
-
-def _is_exact(cause: Attribution, value: Any) -> bool:
-    """Return True if a cause names this very value, so that no later record can know better."""
-    return cause.reason is not Reason.UNKNOWN and cause.value == value
 
 
 def _continues(page: _Page, point: Point, item: Change, cause: Attribution) -> bool:

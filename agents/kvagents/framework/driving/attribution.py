@@ -75,12 +75,12 @@ def note_unexplained(part: PartState, value: Any, wall: datetime) -> None:
         part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
-def note_origin(part: PartState, origin: Origin, now: float, wall: datetime, *, is_first: bool) -> None:
+def note_origin(part: PartState, origin: Origin, before: Any, now: float, wall: datetime, *, is_first: bool) -> None:
     """Credit any other change, according to its classification."""
     reports = part.reports
     value = reports.value
-    has_arrived = origin is Origin.PERSON and _is_end_of_earlier_move(part, now)
-    if has_arrived or origin in (Origin.ANSWER, Origin.PROGRESS):
+    is_on_its_way = origin is Origin.PERSON and _follows_a_write(part, before, now)
+    if is_on_its_way or origin in (Origin.ANSWER, Origin.PROGRESS):
         _credit_write(part, value, wall)
         return
     effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
@@ -130,11 +130,16 @@ def _is_awaited(part: PartState, now: float) -> bool:
     return now < reports.expected_since + max(TRAVEL_S, part.traits.habits.asleep_s)
 
 
-def _is_end_of_earlier_move(part: PartState, now: float) -> bool:
-    """Return True if a door has gone where its last write but one sent it, as when the last one was refused."""
-    if not part.traits.habits.is_door or now >= part.tried_at + TRAVEL_S:
+def _follows_a_write(part: PartState, before: Any, now: float) -> bool:
+    """Return True if a motor goes where a recent write has sent it, although the machine no longer expects that."""
+    written = part.causes.written
+    if not written or not part.traits.habits.has_motor or now >= part.tried_at + TRAVEL_S:
         return False
-    return any(part.has(write.value) for write in part.causes.written[1:])
+    if part.traits.habits.is_door:  # its last write may have been refused
+        return any(part.has(write.value) for write in written[1:])
+    position = part.reports.value
+    target = written[0].value
+    return all(map(is_number, (position, before, target))) and abs(position - target) < abs(before - target)
 
 
 def _credit_write(part: PartState, value: Any, wall: datetime) -> None:

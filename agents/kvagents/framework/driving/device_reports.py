@@ -65,7 +65,7 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         classification.note_arrival(part, device.now)
     elif not is_same and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
-        attribution.note_origin(part, origin, device.now, device.wall, is_first=is_first)
+        attribution.note_origin(part, origin, before, now=device.now, wall=device.wall, is_first=is_first)
         _react(device, part, origin)
     elif before is None:
         attribution.note_unexplained(part, value, device.wall)
