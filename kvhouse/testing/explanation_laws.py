@@ -17,6 +17,7 @@ from .causes import SETTLE_S, Cause, causes_of, is_confirmed
 from .demands import Demands
 from .journal import Journal, Told
 from .laws import POLL_S, REACTION_S, ROUNDING_S, _channels
+from .routes import Route
 from .wiring import Move
 
 UNKNOWN: Final = "unknown"
@@ -65,14 +66,14 @@ LAWS: Final = (explanations_are_true,)
 
 def judged(journal: Journal) -> Iterator[tuple[Told, set[str]]]:
     """Yield each explanation of an output, with the causes that it may rightly name."""
-    all_told = [told for look in journal.looks for told in look.told]
+    all_told = [(told, look.host) for look in journal.looks for told in look.told]
     if not any(fault.kind == "clock" for fault in journal.faults):  # the time of a line is that of its host
-        all_told += journal.logbook
+        all_told += [(told, "") for told in journal.logbook]
     for channel in _channels(journal, *OUTPUTS):
-        own = [told for told in all_told if told.path == channel.path]
+        own = [(told, host) for told, host in all_told if told.path == channel.path]
         if own and not journal.is_edited(channel.path):
             history = _History(Demands(journal, channel))
-            yield from ((told, history.true_of(told)) for told in own)
+            yield from ((told, history.true_of(told, host)) for told, host in own)
 
 
 class _History:
@@ -85,11 +86,11 @@ class _History:
         moves = [move for move in (*self._channel.moves, *self._channel.ignored) if move.cause != "motor"]
         self._moves: Final = sorted(moves, key=lambda move: move.time)
 
-    def true_of(self, told: Told) -> set[str]:
-        """Return the causes that an explanation may name."""
+    def true_of(self, told: Told, host: str) -> set[str]:
+        """Return the causes that an explanation may name at a host, which may be cut off from the device's agent."""
         if told.cause == "choice":
             return {"choice"} if self._was_chosen(told) else {"no such choice"}
-        since = self._last_seen_otherwise(told)
+        since = self._last_seen_otherwise(told, host)
         true = set()
         for move in self._moves:
             if since <= move.time <= told.time + ROUNDING_S and self._leads_to(move, told.value):
@@ -113,9 +114,9 @@ class _History:
             return True
         return self._is_near(move.value, value)
 
-    def _last_seen_otherwise(self, told: Told) -> float:
+    def _last_seen_otherwise(self, told: Told, host: str) -> float:
         """Return the end of the last other value that the house has surely seen. For a motor, that of its last rest."""
-        route = self._output.route
+        route = Route.to_device(self._output.journal, self._channel.device, desk=host)
         ends = [-math.inf]
         for move, after in pairwise(self._channel.moves):
             is_seen = min(after.time, told.time) - move.time > REACTION_S and route.is_clear(move.time)

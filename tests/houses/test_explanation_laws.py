@@ -90,6 +90,12 @@ def test_a_command_for_a_group_is_the_cause_of_its_members() -> None:
     assert logged(text, "home.den.left") == ["person", "device"]
 
 
+def test_outputs_that_share_a_command_path_each_get_the_cause() -> None:
+    twins = "relay home.lamp on bus {src: home.lamps}; relay home.twin on bus {src: home.lamps}"
+    journal = play(house(f"{twins}; run 10 s; set home.lamp true", "modbus"))
+    assert {told.path for told in journal.logbook if told.cause == "person"} == {"home.lamp", "home.twin"}
+
+
 def test_a_setpoint_that_stops_at_the_limit_of_its_device(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kvhouse.testing.devices.Modbus.most", 16)
     text = house("setpoint home.current on bus; run 10 s; set home.current 32; run 20 s", "modbus")

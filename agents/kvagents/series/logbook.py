@@ -117,8 +117,8 @@ class Logbook:
         self._pages: Final[dict[Path, _Page]] = {}
         self._commanded: Final[dict[Path, Path]] = {}
         """The point of each command path."""
-        self._recorded: Final[dict[Path, Path]] = {}
-        """The point of each record below ``@.commands``."""
+        self._recorded: Final[dict[Path, set[Path]]] = defaultdict(set)
+        """The points of each record below ``@.commands``. Outputs with the same command path share one."""
         self._outputs: Final[dict[Path, _Output]] = defaultdict(_Output)
         self._coloured: Final[dict[Path, datetime]] = {}
         """The time at which each lamp last reported a colour."""
@@ -133,7 +133,7 @@ class Logbook:
         if source is None or source.set is None or record is None:
             return []
         self._commanded[source.set] = path
-        self._recorded[record] = path
+        self._recorded[record].add(path)
         return [source.set, record]
 
     def take(self, item: Change) -> None:
@@ -149,8 +149,8 @@ class Logbook:
             if item.path[:2] == RULES:
                 self._ran(f"rules/{Path(item.path[2:])}", item.value)
             elif item.path[:2] == COMMANDS:
-                if item.path in self._recorded:
-                    self._noted(self._recorded[item.path], item)
+                for output in self._recorded.get(item.path, ()):
+                    self._noted(output, item)
             elif item.path in self._commanded:
                 self._asked(self._commanded[item.path], item)
             elif not self._is_measurement(item):
