@@ -117,8 +117,8 @@ class Logbook:
         self._pages: Final[dict[Path, _Page]] = {}
         self._commanded: Final[dict[Path, Path]] = {}
         """The point of each command path."""
-        self._recorded: Final[dict[Path, Path]] = {}
-        """The point of each record below ``@.commands``."""
+        self._recorded: Final[dict[Path, set[Path]]] = defaultdict(set)
+        """The points of each record below ``@.commands``. Outputs with the same command path share one."""
         self._outputs: Final[dict[Path, _Output]] = defaultdict(_Output)
         self._coloured: Final[dict[Path, datetime]] = {}
         """The time at which each lamp last reported a colour."""
@@ -133,7 +133,7 @@ class Logbook:
         if source is None or source.set is None or record is None:
             return []
         self._commanded[source.set] = path
-        self._recorded[record] = path
+        self._recorded[record].add(path)
         return [source.set, record]
 
     def take(self, item: Change) -> None:
@@ -149,8 +149,8 @@ class Logbook:
             if item.path[:2] == RULES:
                 self._ran(f"rules/{Path(item.path[2:])}", item.value)
             elif item.path[:2] == COMMANDS:
-                if item.path in self._recorded:
-                    self._noted(self._recorded[item.path], item)
+                for output in self._recorded.get(item.path, ()):
+                    self._noted(output, item)
             elif item.path in self._commanded:
                 self._asked(self._commanded[item.path], item)
             elif not self._is_measurement(item):
@@ -212,7 +212,9 @@ class Logbook:
         output.decision = Decision.from_record(record.value)
         output.last = Last.from_record(record.value)
         written = self._pages[path].written if path in self._pages else None
-        if written is None or written.line.sort == "asked" or _is_exact(written.cause, written.line.value):
+        if written is None or written.line.sort == "asked":
+            return
+        if written.cause.value == written.line.value:  # it has its own cause, and this is a later one
             return
         cause = output.cause_of(written.line.value)
         is_in_time = micros((cause.time or record.time) - TOGETHER) <= written.time
@@ -341,19 +343,16 @@ def _name_of(cause: Attribution) -> str:
     return name[:LONGEST_TEXT]
 
 
-def _is_exact(cause: Attribution, value: Any) -> bool:
-    """Return True if a cause names this very value, so that no later record can know better."""
-    return cause.reason is not Reason.UNKNOWN and cause.value == value
-
-
 def _continues(page: _Page, point: Point, item: Change, cause: Attribution) -> bool:
     """Return True if a blind or a dimmer is still on the way that its last line has begun."""
     longest = _REPORTS.get(point.kind_name or "")
     pause = timedelta(microseconds=micros(item.time) - page.time)
     if longest is None or pause > longest or _name_of(cause) != _name_of(page.cause):
         return False
+    if point.kind_name == "brightness" and pause < DIMMING:
+        return True
     is_same_move = cause.time == page.cause.time or cause.reason in OBSERVED
-    return (is_same_move and point.source is not None) or (point.kind_name == "brightness" and pause < DIMMING)
+    return is_same_move and point.source is not None
 
 
 def _is_colour(value: Any) -> bool:

@@ -9,7 +9,7 @@ It replaces the person's command as the cause once the valve shows that value, a
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kvagents.framework.driving.classification import Origin
 from kvagents.framework.driving.part.losses import Loss
@@ -19,9 +19,6 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.profiles import TRAVEL_S
 from kvnode.model.causes import OBSERVED, Attribution, Reason
 from kvnode.model.holds import Decision
-
-if TYPE_CHECKING:
-    from kvagents.framework.driving.device_state import DeviceState
 
 SEEN_WITHIN: Final = timedelta(seconds=TRAVEL_S)
 """A change that one host has seen this soon after another host's write is the effect of that write."""
@@ -36,7 +33,8 @@ def of_write(part: PartState, delivery: Delivery, wall: datetime) -> Attribution
     if delivery.cause is Cause.FAIL_SAFE:
         return Attribution(target.reason or Reason.WRITER_LOST, value, wall)
     of_group = part.reports.group_effect.cause
-    if delivery.cause is Cause.RESTORE and delivery.loss is None and of_group is not None and of_group.value == value:
+    may_stand_for_group = delivery.cause is Cause.RESTORE and delivery.loss is None
+    if may_stand_for_group and of_group is not None and of_group.value == value:
         return of_group
     again = Reason.HOLD_ENDED if delivery.loss is Loss.SAFETY_HOLD else Reason.RESTORE
     command = target.command
@@ -60,45 +58,48 @@ def note_accepted(part: PartState, delivery: Delivery, answer: Any, wall: dateti
         _credit_write(part, answer, wall)
 
 
-def note_expected(device: DeviceState, part: PartState, value: Any, *, has_changed: bool) -> None:
+def note_expected(part: PartState, value: Any, now: float, wall: datetime, *, has_changed: bool) -> None:
     """Credit the value that was last written, unless that write was refused or is long past."""
-    if _is_awaited(part, device.now):
-        _credit_write(part, value, device.wall)
+    if part.writing is not None and not has_changed:
+        return  # the bus may yet refuse it
+    if _is_awaited(part, now):
+        _credit_write(part, value, wall)
     elif has_changed:
-        note_unexplained(device, part, value)
+        note_unexplained(part, value, wall)
 
 
-def note_unexplained(device: DeviceState, part: PartState, value: Any) -> None:
+def note_unexplained(part: PartState, value: Any, wall: datetime) -> None:
     """Note a value that was not seen to come about. The recorded cause stands if it names this value."""
     current = part.causes.current
     if current is None or not part.traits.profile.is_close(current.value, value):
-        part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
+        part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
-def note_origin(device: DeviceState, part: PartState, origin: Origin, *, is_first: bool) -> None:
+def note_origin(part: PartState, origin: Origin, before: Any, now: float, wall: datetime, *, is_first: bool) -> None:
     """Credit any other change, according to its classification."""
     reports = part.reports
     value = reports.value
-    if origin in (Origin.ANSWER, Origin.PROGRESS):
-        _credit_write(part, value, device.wall)
+    is_on_its_way = origin is Origin.PERSON and _follows_a_write(part, before, now)
+    if is_on_its_way or origin in (Origin.ANSWER, Origin.PROGRESS):
+        _credit_write(part, value, wall)
         return
     effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
     if effect is not None and effect.cause is not None:
         part.causes.note_effect(effect.cause._replace(value=value))
     elif origin is Origin.RETURN:
-        part.causes.note_change(Attribution(Reason.OUTAGE, value, device.wall))
+        part.causes.note_change(Attribution(Reason.OUTAGE, value, wall))
     elif origin is Origin.REVERSAL or (origin is Origin.PERSON and not is_first):
-        part.causes.note_change(Attribution(Reason.DEVICE, value, device.wall))
+        part.causes.note_change(Attribution(Reason.DEVICE, value, wall))
     else:
-        part.causes.note_change(Attribution(Reason.UNKNOWN, value, device.wall))
+        part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
-def note_derived(device: DeviceState, part: PartState, value: Any) -> None:
+def note_derived(part: PartState, value: Any, now: float, wall: datetime) -> None:
     """Credit the value of a group that follows from its members."""
     current = part.causes.current
     is_on_its_way = is_number(value) or value == part.reports.expected
-    if is_on_its_way and _is_awaited(part, device.now):
-        _credit_write(part, value, device.wall)
+    if is_on_its_way and _is_awaited(part, now):
+        _credit_write(part, value, wall)
     elif current is None or current.value != value:
         part.causes.note_change(Attribution(Reason.MEMBERS))
 
@@ -129,6 +130,18 @@ def _is_awaited(part: PartState, now: float) -> bool:
     return now < reports.expected_since + max(TRAVEL_S, part.traits.profile.asleep_s)
 
 
+def _follows_a_write(part: PartState, before: Any, now: float) -> bool:
+    """Return True if a motor goes where a recent write has sent it, although the machine no longer expects that."""
+    written = part.causes.written
+    if not written or not part.traits.profile.has_motor or now >= part.tried_at + TRAVEL_S:
+        return False
+    if part.traits.profile.is_door:  # its last write may have been refused
+        return any(part.has(write.value) for write in written[1:])
+    position = part.reports.value
+    target = written[0].value
+    return all(map(is_number, (position, before, target))) and abs(position - target) < abs(before - target)
+
+
 def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
     """Credit the write that has asked for a value. Any other number comes from the last one, as on a motor's way."""
     causes = part.causes
@@ -139,7 +152,7 @@ def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
         if part.traits.profile.is_close(write.value, value):
             causes.note_effect(write._replace(value=value))
             return
-        if is_number(value):
+        if is_number(value) and not part.traits.profile.is_door:
             break
     if isinstance(value, bool | str):
         causes.note_effect(Attribution(Reason.UNKNOWN, value, wall))

@@ -56,14 +56,14 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         if written.writing is not None and is_its_effect:
             manual.choose_by_command(device, written, written.writing)  # a rule may react to the reading
     if is_expected:
-        attribution.note_expected(device, part, value, has_changed=has_changed)
-        reports.on_arrival(device.now, profile.timeout_s)
+        attribution.note_expected(part, value, device.now, device.wall, has_changed=has_changed)
+        reports.on_arrival(device.now, profile)
     elif has_changed and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
-        attribution.note_origin(device, part, origin, is_first=is_first)
+        attribution.note_origin(part, origin, before, now=device.now, wall=device.wall, is_first=is_first)
         _react(device, part, origin)
     elif before is None:
-        attribution.note_unexplained(device, part, value)
+        attribution.note_unexplained(part, value, device.wall)
     if not is_cached:
         part.presence.end_blackout()
     for other in part.others:

@@ -30,6 +30,8 @@ class DeviceState:
         self.operated_part: PartState | None = None
         self.operated_at = -math.inf
         """Where and when a person last operated the device itself."""
+        self.freed_at = -math.inf
+        """When a hand hold or a safety hold last ended. The rules answer that with the wishes that it has replaced."""
 
     def tick(self, now: float, wall: datetime) -> None:
         """Set the time of the next event: monotonic seconds, and the wall clock for the age of commands."""
@@ -37,3 +39,7 @@ class DeviceState:
         self.wall = wall
         self.sender.now = now
         self.sender.wall = wall
+
+    def on_hold_ended(self) -> None:
+        """Note the end of a hold, which is the cause of the wishes that follow at once."""
+        self.freed_at = self.now

@@ -11,11 +11,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvagents.framework.driving import classification, groups, request_slot, wishes, write_results
+from kvagents.framework.driving import attribution, classification, groups, request_slot, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState, SharedWrite
 from kvagents.framework.driving.target import Cause
+from kvnode.model.causes import Attribution, Reason
 from kvnode.model.outcomes import Result, unmarked
 
 
@@ -113,9 +114,15 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
     power = write.traits.profile.power(write.delivery.value)
     for part in device.parts.values():
         effect = classification.effect_of(write, power if part is part.main else None, device.now)
+        effect = effect._replace(cause=Attribution(Reason.MEMBERS))  # any of them may be the last
         part.reports.on_part_write(effect, stops_motor=False)
         if groups.is_against(write, part):
             groups.give_way(part, device.sender)
+
+
+def derived(device: DeviceState, part: PartState, value: Any) -> None:
+    """Note the value that this group shows because of its members."""
+    attribution.note_derived(part, value, device.now, device.wall)
 
 
 def follow_group(device: DeviceState, part: PartState) -> None:

@@ -20,7 +20,7 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
-from kvagents.framework.driving.parts import PartState, Phase
+from kvagents.framework.driving.parts import SETTLE_S, PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
 from kvnode.model.causes import Reason
@@ -66,8 +66,8 @@ def end(device: DeviceState, part: PartState, notice: Command) -> None:
             part.losses.lose_value(Loss.RESTART)
 
 
-def judge(device: DeviceState, reason: Reason | None = None) -> None:
-    """Give the slot to each wish that nobody has overruled. `reason` says what has cleared its way, if anything."""
+def judge(device: DeviceState) -> None:
+    """Give the slot to each wish that nobody has overruled."""
     is_reading = any(part.presence.reads_until < math.inf for part in device.parts.values())
     for part in device.parts.values():
         wish = part.received.valid_wish
@@ -89,7 +89,7 @@ def judge(device: DeviceState, reason: Reason | None = None) -> None:
                 for sibling in device.parts.values():
                     sibling.presence.shorten_wait(sibling.binding.started_at + BRIEF_READ_S)
         elif not has_the_slot and not _is_lost_step(part, wish):
-            _grant(device, part, wish, reason)
+            _grant(device, part, wish)
 
 
 def _is_lost_step(part: PartState, wish: Command) -> bool:
@@ -104,8 +104,9 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
     return {part.traits.profile.power(wish.value), main.traits.profile.power(main.reports.value)} == {True, False}
 
 
-def _grant(device: DeviceState, part: PartState, wish: Command, reason: Reason | None) -> None:
+def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
     """Put a wish in the request slot, which ends the choice and the contradicting requests of other parts."""
+    reason = Reason.HOLD_ENDED if device.now < device.freed_at + SETTLE_S else None
     is_due = not _was_delivered(part, wish)
     expires = math.inf
     if not part.traits.profile.needs_cause(wish.value):

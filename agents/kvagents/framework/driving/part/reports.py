@@ -103,11 +103,11 @@ class Reports:
             self.is_silent = False
         return profile.surely_switches
 
-    def on_arrival(self, now: float, timeout_s: float) -> None:
+    def on_arrival(self, now: float, profile: Profile) -> None:
         """Take the expected value as the answer to the last write."""
         self.sent = self.expected
         self.expected_since = -math.inf
-        if self.travel is not None and self.travel.on_end_reported(now, timeout_s):
+        if self.travel is not None and self.travel.on_end_reported(now, profile):
             self.travel = None
 
     def on_position(self, is_at: Callable[[Any], bool]) -> None:

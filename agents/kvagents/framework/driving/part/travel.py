@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.driving.part.presence import SETTLE_S
-from kvagents.framework.planning.profiles import TRAVEL_S, USUAL_TRAVEL_S
+from kvagents.framework.planning.profiles import TRAVEL_S, USUAL_TRAVEL_S, Profile
 
 _WHOLE_WAY: Final = 100
 
@@ -35,12 +35,15 @@ class Travel:
             self.nearest = position
         self.until = now + TRAVEL_S
 
-    def on_end_reported(self, now: float, timeout_s: float) -> bool:
+    def on_end_reported(self, now: float, profile: Profile) -> bool:
         """Return True if the motor has arrived. Zigbee2MQTT reports the end before a motor has even started."""
-        if self.has_moved or now >= self.begun + SETTLE_S:
+        is_well_under_way = self.has_moved
+        if self.has_moved and self.start is not None and not profile.is_door:
+            is_well_under_way = is_closer(self.end, self.start, self.nearest)  # a first step may be the last command's
+        if is_well_under_way or now >= self.begun + SETTLE_S:
             return True
         self.is_announced = True
-        self.until = self.begun + min(usual_s(self.start, self.end), timeout_s or math.inf)
+        self.until = self.begun + min(usual_s(self.start, self.end), profile.timeout_s or math.inf)
         return False
 
 
