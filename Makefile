@@ -40,11 +40,10 @@ install: $(RUN) ## build .venv, a virtual environment with kv and the agents
 
 dev: $(DEV) ## the same, plus the tools for tests, checks and documentation
 
-compose-kv: $(RUN) ## put kv into BINDIR=/usr/local/bin, and let it act on the containers of compose/host
-	@test -f compose/host/.env || { echo "make: first copy compose/host/env.example to compose/host/.env, and edit it" >&2; exit 1; }
-	@settings="$${XDG_CONFIG_HOME:-$$HOME/.config}/kvnode"; mkdir -p "$$settings" && ln -sf "$(CURDIR)/compose/host/.env" "$$settings/containers.env"
+compose-kv: $(RUN) ## put kv into BINDIR=/usr/local/bin, for the containers of compose/host
+	@settings="$${XDG_CONFIG_HOME:-$$HOME/.config}/kvnode"; [ ! -f compose/host/.env ] || { mkdir -p "$$settings" && ln -sf "$(CURDIR)/compose/host/.env" "$$settings/containers.env"; }
 	@[ $(BINDIR)/kv -ef $(BIN)/kv ] || $$(test -w $(BINDIR) || echo sudo) ln -sf "$(CURDIR)/$(BIN)/kv" $(BINDIR)/kv
-	@echo "make: $(BINDIR)/kv now acts on this machine's containers; if kv is an alias in your shell, remove that"
+	@echo "make: $(BINDIR)/kv is ready; if kv is an alias in your shell, remove that"
 
 $(EMPTY):
 	@command -v $(PYTHON) >/dev/null || { echo "make: $(PYTHON) is missing; on Debian: apt-get install python3 python3-venv" >&2; exit 1; }

@@ -25,8 +25,9 @@ def run() -> None:
         is_helper_missing = True
     except OSError:  # no helper could serve this process
         is_helper_missing = False
+    user = os.geteuid()
     code = _run_here()
-    if is_helper_missing:
+    if is_helper_missing and os.geteuid() == user:  # sudo kv may have become the owner of the containers
         from kvnode.cli.launcher.starting import start_if_repeated
 
         start_if_repeated(helper)  # after the command, which would otherwise compete with the helper's imports

@@ -21,12 +21,11 @@ x-whole-folder: &whole-folder
   read_only: true  # a file outside the machine's folder would end with the container
   working_dir: ${KV_DIR}
   volumes: [{<<: *folder, source: "${KV_DIR}", target: "${KV_DIR}"}]
-  environment:
+  environment: &whole-folder-variables
     KV_NODE: unix:${KV_DIR}/kvnode/${KV_NAME}.sock
     XDG_CONFIG_HOME: ${KV_DIR}/config
     KV_LASTING_DIR: ${KV_DIR}
     TMPDIR: ${KV_DIR}
-    COMPOSE_PROFILES: ${COMPOSE_PROFILES:-}
 
 volumes:
   resolver:
@@ -63,6 +62,9 @@ services:
     profiles: [admin]
     ipc: none  # leaves out /dev/shm, where files would not last either
     entrypoint: [kv]
+    environment:
+      <<: *whole-folder-variables
+      COMPOSE_PROFILES: ${COMPOSE_PROFILES:-}
     restart: "no"
     healthcheck: {disable: true}
     logging: {driver: none}  # it prints codes and passwords

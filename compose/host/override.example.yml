@@ -1,4 +1,5 @@
-# Copy the parts that you need into compose.override.yml, and run docker compose up --detach --wait.
+# The install commands pass devices in this way. To do so yourself, copy the parts that you need
+# into compose.override.yml, and run docker compose up --detach --wait.
 # group_add takes the number of the device's group on this machine: stat -Lc %g DEVICE
 
 # With this and the two volumes, a container starts without its USB serial adapter, and opens it once it is plugged in.

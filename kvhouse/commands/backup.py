@@ -14,12 +14,14 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvhouse.commands.shared import FOLDER
+from kvnode.cli.arguments.compose_folder import compose_option, plan_containers
 from kvnode.cli.command import command
 from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
 from kvnode.cli.console import Console
 from kvnode.cli.errors import complain, reported, usage
 from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.text import printable
+from kvnode.service.errors import ServiceError
 
 if TYPE_CHECKING:
     from kvhouse.host.hosts import Layout
@@ -128,26 +130,40 @@ def _layout_of(name: str, data: FilePath | None) -> Layout:
     return next((layout for layout in found if is_served(layout.socket)), found[0])
 
 
-@command("restore", local=True, examples=("sudo kv restore attic.tar", "kv restore attic.tar --user"))
+@command(
+    "restore",
+    local=True,
+    examples=(
+        "sudo kv restore attic.tar",
+        "kv restore attic.tar --user",
+        "kv restore attic.tar --compose ~/kvnode-compose",
+    ),
+)
 @click.argument("file", type=_FILE)
 @click.option(
     "--user/--system", "user", default=None, help="Restore for you, or for system services (default: as it was)."
 )
 @_data
-async def restore(console: Console, file: FilePath, user: bool | None, data: FilePath | None = None) -> None:
+@compose_option
+async def restore(
+    console: Console, file: FilePath, user: bool | None, data: FilePath | None = None, compose: FilePath | None = None
+) -> None:
     """Restore a host from FILE, a backup of kv backup, or with - from standard input.
 
     The host must not have a store. The whole file is checked first, and no existing file is overwritten. The command
     then names the logins and pairings that are back, and prints a new login link for the owner and the commands that
-    start the host as it was.
+    start the host as it was. On a machine with containers, it starts them itself.
     """
     from kvnode.cli.trust.owner_link import link_file
 
     data = data or _configured_data()
-    layout, header = _restore_from_pipe(user, data) if file == _PIPE else _restore(file, user, data)
+    if file == _PIPE:
+        layout, header = _restore_from_pipe(user, data, compose)
+    else:
+        layout, header = _restore(file, user, data, compose)
     data = data or layout.data
     _report_access(data)
-    steps = _next_steps(layout, header, data)
+    steps = await _next_steps(layout, header, data)
     link = link_file().read_text(encoding="utf-8").strip() if link_file().exists() else None
     lines = [printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)]
     if link is not None:
@@ -192,12 +208,16 @@ def _report_access(data: FilePath) -> None:
         complain(line)
 
 
-def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:
+async def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:
     from kvnode.service.installation import installer_for, typed
 
-    installer = installer_for(layout.places)
-    if steps := installer.steps_after_restore():
-        if steps[0].startswith("kv node install"):
+    try:
+        steps = await installer_for(layout.places).start_restored()
+    except ServiceError:
+        complain(f"{layout.name} is restored, but not all of it runs; kv node install starts the rest")
+        raise
+    if steps is not None:
+        if any(step.startswith("kv node install") for step in steps):
             complain("after the node, repeat the install commands of the broker and the agents")
         return steps
     is_as_it_was = header.is_system != layout.places.user
@@ -227,15 +247,17 @@ def _mention_folders(commands: list[list[str]]) -> None:
                 complain(f"once the host is up, kv export {shlex.quote(folder)} restores the house's files")
 
 
-def _restore_from_pipe(user: bool | None, data: FilePath | None) -> tuple[Layout, Header]:
+def _restore_from_pipe(user: bool | None, data: FilePath | None, compose: FilePath | None) -> tuple[Layout, Header]:
     with _scratch() as scratch:
         file = FilePath(scratch, "standard input")
         with file.open("wb") as copy:
             shutil.copyfileobj(sys.stdin.buffer, copy)
-        return _restore(file, user, data)
+        return _restore(file, user, data, compose)
 
 
-def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[Layout, Header]:
+def _restore(
+    file: FilePath, user: bool | None, data: FilePath | None, compose: FilePath | None
+) -> tuple[Layout, Header]:
     from kvhouse.host.hosts import Layout
     from kvhouse.upkeep import archive
     from kvnode.cli.trust.owner_link import link_file
@@ -244,6 +266,10 @@ def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[
     from kvnode.store.sqlite import FILE_NAME
 
     header = archive.read_header(file)
+    if compose is not None:
+        if data is not None:
+            raise usage("--data cannot be combined with --compose; set KV_DIR in .env instead")
+        plan_containers(compose, header.node, None, user=user).write()
     installer = installer_for(Places.chosen(None))
     installer.node_name(header.node)  # refuses a name that this machine's node cannot have
     if not installer.shares_machine:
@@ -253,7 +279,10 @@ def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[
         raise usage("restoring system services needs root; use sudo, or add --user")
     folders = archive.folders_of(layout, data)
     if (folders["node"] / FILE_NAME).exists():
-        raise usage(f"{folders['node']} has a store already; stop the host, and move its folders away first")
+        way = "stop the host, and move its folders away first"
+        if not installer.shares_machine:
+            way += "; to start that store instead, run kv node install"
+        raise usage(f"{folders['node']} has a store already; {way}")
     beside = data or layout.places.state.parent  # /tmp may be too small
     beside.mkdir(mode=0o700 if data else 0o777, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".kv-restore-", dir=beside) as scratch, store_errors():

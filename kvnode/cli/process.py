@@ -45,24 +45,57 @@ def _find_containers(words: list[str]) -> bool:
     from kvnode.data.system.user_folders import COMPOSE_DIR, NODE_VARIABLE, containers_link
 
     match from_command(words):
-        case ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_]:
-            if os.environ.get(COMPOSE_DIR):  # inherited from another kv
-                os.environ.pop(NODE_VARIABLE, None)
-            os.environ[COMPOSE_DIR] = ""
-            return True
-    if containers_link(os.environ) is None:
+        case ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_] | ["plugins", "add" | "remove", *_]:
+            ignores_containers = True
+        case _:
+            ignores_containers = _is_under_sudo() and "--system" in words
+    if ignores_containers:
+        if os.environ.get(COMPOSE_DIR):  # inherited from another kv
+            os.environ.pop(NODE_VARIABLE, None)
+        os.environ[COMPOSE_DIR] = ""
         return True
-    from kvnode.service.containers import linked_variables
+    if not _is_under_sudo() and containers_link(os.environ) is None:
+        return True
     from kvnode.service.errors import ServiceError
 
     try:
-        os.environ.update(linked_variables(os.environ))
+        _follow_link(_compose_folder(words))
     except ServiceError as error:
         from kvnode.cli.errors import complain
 
         complain(str(error))
         return False
     return True
+
+
+def _follow_link(compose_folder: str | None) -> None:
+    """Set the variables that lead to the linked containers, unless the command is to link others."""
+    from kvnode.service.containers import linked_variables
+
+    if _is_under_sudo():
+        was_off = sys.dont_write_bytecode
+        sys.dont_write_bytecode = True  # in a clone, root would leave this module's cache in the user's folder
+        from kvnode.cli.sudo import return_to_owner
+
+        sys.dont_write_bytecode = was_off
+        return_to_owner(compose_folder)
+    if compose_folder is None:
+        os.environ.update(linked_variables(os.environ))
+
+
+def _is_under_sudo() -> bool:
+    return "SUDO_UID" in os.environ and sys.platform == "linux" and os.geteuid() == 0
+
+
+def _compose_folder(words: list[str]) -> str | None:
+    """Return the value of ``--compose``, for the commands that have this option."""
+    match from_command(words):
+        case ["node", "install", *options] | ["restore", *options]:
+            for word, following in zip(options, [*options[1:], ""], strict=False):
+                option, has_value, value = word.partition("=")
+                if option == "--compose":
+                    return value if has_value else following
+    return None
 
 
 def _open_standard_files() -> None:

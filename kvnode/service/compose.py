@@ -1,7 +1,8 @@
 """The containers of ``compose/host/compose.yml``, as ``kv`` sees them.
 
-That file is static, and ``kv`` has no access to Docker. So an ``install`` command leaves a program's arguments in its
-folder, in place of a unit. The container that mounts the folder runs them, and restarts when they are written again.
+An ``install`` command leaves a program's arguments in its folder, in place of a unit. The container that mounts the
+folder runs them, and restarts when they are written again. That needs no access to Docker, so ``kv`` can always go this
+far, and tell the user the remaining steps. This module words them.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import json
 import os
 import platform
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -28,22 +29,14 @@ UP: Final = "docker compose up --detach --wait"
 FIRST_STEP: Final = "kv node install --secure; on a further machine, with the line that kv cluster invite prints"
 
 _SERVERS: Final = {"broker": "mqtt", "web": "web"}
-_FURTHER_AGENT: Final = """
-  {folder}:
-    extends: {{file: common.yml, service: program}}
-    depends_on:
-      node: {{condition: service_started}}
-      broker: {{condition: service_started, required: false}}
-    working_dir: ${{KV_DIR}}/kvagents/{folder}
-    volumes:
-      - type: bind
-        source: ${{KV_DIR}}/kvagents/{folder}
-        target: ${{KV_DIR}}/kvagents/{folder}"""
 
 
-def command_text(arguments: Sequence[str]) -> str:
-    """Return the content of a :data:`COMMAND_FILE`. The container adds ``--data``."""
-    return json.dumps({"arguments": list(arguments)}) + "\n"
+def command_text(arguments: Sequence[str], devices: Mapping[str, Sequence[str]] | None = None) -> str:
+    """Return the content of a :data:`COMMAND_FILE`. The container adds ``--data``.
+
+    `devices` has the paths that the program opens, by their class. With them, a restore can pass them again.
+    """
+    return json.dumps({"arguments": list(arguments), **({"devices": devices} if devices else {})}) + "\n"
 
 
 def read_command(folder: Path) -> list[str]:
@@ -52,6 +45,15 @@ def read_command(folder: Path) -> list[str]:
         return [str(word) for word in json.loads((folder / COMMAND_FILE).read_bytes())["arguments"]]
     except (OSError, ValueError, LookupError, TypeError):
         return []
+
+
+def read_devices(folder: Path) -> dict[str, list[str]]:
+    """Return the devices of the program that is installed in a folder."""
+    try:
+        devices = json.loads((folder / COMMAND_FILE).read_bytes())["devices"]
+        return {device_class: list(map(str, paths)) for device_class, paths in devices.items()}
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        return {}
 
 
 def folder_of(node: str, profile: str) -> str | None:
@@ -92,16 +94,19 @@ def install_command(folder: str) -> str:
 
 def how_to_enable(node: str, folders: Sequence[str]) -> str:
     """Return the step that starts the containers of some folders. Lines for the override file may follow it."""
+    from kvnode.data.text.yaml_additions import block
+    from kvnode.service.compose_services import further_agent
+
     profiles = {folder: profile_of(node, folder) for folder in folders}
     disabled = [profile for profile in profiles.values() if profile and profile not in enabled_profiles()]
-    further = "".join(_FURTHER_AGENT.format(folder=folder) for folder in folders if profiles[folder] is None)
+    further = {folder: further_agent(folder) for folder in folders if profiles[folder] is None}
     edits = []
     if disabled:
         edits.append(f"add {','.join(disabled)} to COMPOSE_PROFILES in .env")
     if further:
         edits.append("put the lines below into compose.override.yml")
     step = in_project(", ".join([*edits, f"and run {UP}"]) if edits else UP)
-    return f"{step}\nservices:{further}" if further else step
+    return f"{step}\n{block({'services': further})}".rstrip() if further else step
 
 
 def how_to_disable(node: str, folder: str) -> str:

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import stat
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from kvnode.data.system.kind_files import servers_of
 from kvnode.data.system.versions import installed_version
 from kvnode.service import compose, install
+from kvnode.service.compose_containers import Containers, staged
+from kvnode.service.compose_project import NODE, NotEditable, Project
+from kvnode.service.docker import command, say
 from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installed_unit import InstalledUnit, typed
@@ -17,7 +24,10 @@ from kvnode.service.installer import Installer, Mismatch, Service
 from kvnode.service.local_servers import how_to_outlast
 from kvnode.service.needs import DeviceFile, Need, ProgramNeeds
 from kvnode.service.systemd_installer import SystemdInstaller
-from kvnode.service.unit import Unit
+from kvnode.service.unit import DEVICES, Unit
+
+Devices = Mapping[str, Sequence[str]]
+"""The paths of devices, by their class."""
 
 
 def _file_of(places: Places, unit: str) -> Path:
@@ -27,6 +37,44 @@ def _file_of(places: Places, unit: str) -> Path:
 
 def _without_devices(needs: Sequence[Need]) -> list[Need]:
     return [need for need in needs if not isinstance(need, DeviceFile)]
+
+
+def _by_class(files: Sequence[DeviceFile]) -> dict[str, list[str]]:
+    """Return the paths of some devices by their class. A pattern stands for all that match it now, if any do."""
+    paths: dict[str, list[str]] = {}
+    for file in dict.fromkeys(files):
+        matches = file.matches() if "*" in file.path else []
+        paths.setdefault(file.device_class, []).extend(matches or [file.path])
+    return paths
+
+
+def _device_hints(devices: Mapping[str, Devices]) -> list[str]:
+    """Return a step for each device that the container cannot open, although it is passed if it exists."""
+    hints = []
+    for own in devices.values():
+        for device_class, paths in own.items():
+            for path in paths:
+                if not os.path.exists(path):
+                    if device_class != "serial":
+                        hints.append(f"{path} does not exist; once it does, repeat the agent's install command")
+                elif _is_closed(os.stat(path)):
+                    group = DEVICES[device_class].group
+                    way = f"give it to the group {group} with a udev rule, and repeat the install command"
+                    hints.append(f"only root may open {path}; {way}")
+    return hints
+
+
+def _is_closed(device: os.stat_result) -> bool:
+    is_for_group = device.st_gid != 0 and device.st_mode & stat.S_IWGRP
+    return not (is_for_group or device.st_mode & stat.S_IWOTH or device.st_uid == os.geteuid())
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerPlan(InstallPlan):
+    """The plan for the container of an agent's or a server's `folder` or, without one, of the node."""
+
+    folder: str = ""
+    devices: Devices | None = None
 
 
 class InstalledContainer(InstalledUnit):
@@ -58,15 +106,18 @@ class InstalledContainer(InstalledUnit):
 
 
 class ComposeInstaller(Installer):
-    """Leaves each program's arguments in its folder, and tells the user how to start its container."""
+    """Leaves each program's arguments in its folder, and starts its container.
+
+    Without the Compose files or without Docker, it does what it can, and returns the other steps for the user.
+    """
 
     shares_machine = False
     is_always_secured = True
-    kv = "kv"
 
     def __init__(self, places: Places) -> None:
         super().__init__(places)
         self._node = places.compose_node
+        self.project = Project.linked(self._node)
 
     def services(self) -> list[InstalledUnit]:
         """Read the commands in the folders."""
@@ -94,8 +145,8 @@ class ComposeInstaller(Installer):
         if not is_secured:
             raise ServiceError(f"a node in a container is always secured; install it with {compose.FIRST_STEP}", USAGE)
         if invites:
-            way = "leave it out, and use kv cluster invite once the container is up"
-            raise ServiceError(f"--invite needs a started node; {way}", USAGE)
+            way = "leave it out, and use kv cluster invite afterwards"
+            raise ServiceError(f"a container does not take --invite; {way}", USAGE)
 
     def check_file(self, service: Service, option: str, file: str) -> None:
         """Refuse a file outside the folder that the container mounts."""
@@ -104,23 +155,140 @@ class ComposeInstaller(Installer):
             raise ServiceError(f"{option}: the container sees only {folder}: move {file} there", USAGE)
 
     def check_can_start(self) -> None:
-        """Refuse nothing, since the user starts the containers."""
+        """Refuse nothing, since the user can start the containers later."""
 
-    def plan_node(self, name: str, config: Path, devices: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:
+    def plan_node(self, name: str, config: Path, ports: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:
         """Plan the node's command. Writing it restarts the container."""
         arguments = ["node", "run", "--config", str(config.relative_to(self.places.state))]
+        devices = _by_class([DeviceFile("serial", port) for port in ports])
         file = _file_of(self.places, Unit(name, ()).file_name)
+        is_same = (compose.read_command(file.parent), compose.read_devices(file.parent)) == (arguments, devices)
         files = []
-        if restart or compose.read_command(file.parent) != arguments:
-            files.append((file, compose.command_text(arguments)))
-        passing = ["pass the serial port to the service node, as in override.example.yml"] if devices else []
-        return InstallPlan(files, [], [*passing, self.how_to_enable([])])
+        if restart or not is_same or staged(file).exists():
+            files.append((file, compose.command_text(arguments, devices)))
+        return ContainerPlan(files, self._commands(start=start), devices=devices)
 
     def plan(self, service: Service, *, start: bool, hints: Sequence[str] = ()) -> InstallPlan:
         """Plan the command of an agent or a server."""
-        command = (_file_of(self.places, service.unit), compose.command_text(service.words))
+        devices = _by_class(service.device_files)
+        command = (_file_of(self.places, service.unit), compose.command_text(service.words, devices))
         ordering = how_to_outlast(servers_of(service.kind) if service.name else (), "docker")
-        return InstallPlan([command], [], [*hints, *ordering, self.how_to_enable([service.folder])])
+        return ContainerPlan([command], self._commands(start=start), [*hints, *ordering], service.folder, devices)
+
+    def _commands(self, *, start: bool) -> list[list[str]]:
+        return [compose.UP.split()] if start and self.project is not None else []
+
+    async def carry_out(self, plan: InstallPlan, *, start: bool, words: Sequence[str]) -> InstallPlan:
+        """Switch on the profile, pass the devices, write the command, and start the container.
+
+        A program that has no key yet stays off. Its plan says how it gets one.
+        """
+        assert isinstance(plan, ContainerPlan)
+        install.refuse_in_sandbox()
+        if plan.folder and self.project is not None and not self._has_key(plan.folder):
+            install.write(plan, self.places, words)
+            return replace(plan, commands=[])
+        devices = {plan.folder: plan.devices or {}}
+        steps, has_new_devices = self._edit_files(devices)
+        steps = steps or self._steps_before_start(start=start)
+        if steps:
+            install.write(plan, self.places, words)
+            for file, _ in plan.files:
+                staged(file).unlink(missing_ok=True)
+            if has_new_devices and not plan.folder and self.nodes():
+                steps[-1] = steps[-1].replace(compose.UP, f"docker compose stop && {compose.UP}")
+            plan = replace(plan, commands=[])
+        else:
+            install.write(replace(plan, files=[(staged(file), text) for file, text in plan.files]), self.places, words)
+            files = [file for file, _ in plan.files]
+            if plan.folder:
+                await self.containers().start_programs([plan.folder], files)
+            else:
+                await self.containers().start_node(files, is_replaced=has_new_devices)
+        return replace(plan, hints=[*plan.hints, *_device_hints(devices), *steps])
+
+    def steps_left(self, folders: Sequence[str], *, start: bool) -> list[str]:
+        """Name the edits and the start, as far as those commands could not take these steps."""
+        steps, _ = self._edit_files(self._devices_of(folders))
+        return steps or self._steps_before_start(start=start)
+
+    async def start_restored(self) -> list[str]:
+        """Start the restored commands. The backup of another sort of host has none."""
+        if not self.nodes():
+            return ["kv node install --secure"]
+        devices = self._devices_of(["", *filter(self._has_key, self._folders())])
+        steps, _ = self._edit_files(devices)
+        steps = steps or self._steps_before_start(start=True)
+        if not steps:
+            await self.containers().start_node([], is_replaced=True)
+        return [*_device_hints(devices), *steps]
+
+    def containers(self) -> Containers:
+        """Return the containers of the project, which must be known."""
+        assert self.project is not None
+        return Containers(self.project, self._folders())
+
+    def _has_key(self, folder: str) -> bool:
+        return (self.places.agents / folder / "key.pem").exists()
+
+    def _devices_of(self, folders: Sequence[str]) -> dict[str, Devices]:
+        node = self.places.state / self._node
+        return {folder: compose.read_devices(self.places.agents / folder if folder else node) for folder in folders}
+
+    def _edit_files(self, devices: Mapping[str, Devices]) -> tuple[list[str], bool]:
+        """Enable some folders with their devices. The node's has no name.
+
+        Returns the user's steps if the files cannot be edited, and whether a device is new to a container.
+        """
+        if self.project is not None:
+            try:
+                is_new = False
+                for folder, own in devices.items():
+                    is_new |= self.project.pass_devices(self.project.enable(folder) if folder else NODE, own)
+            except NotEditable as error:
+                say(f"warning: cannot edit {error}")
+            else:
+                return [], is_new
+        steps = [
+            f"pass {path} to the container of {folder or 'the node'}, as in override.example.yml"
+            for folder, own in devices.items()
+            for paths in own.values()
+            for path in paths
+        ]
+        return [*steps, compose.how_to_enable(self._node, list(filter(None, devices)))], False
+
+    def _steps_before_start(self, *, start: bool) -> list[str]:
+        """Return the steps with which the user starts the containers, unless this command does so."""
+        obstacle = self.containers().docker.obstacle() if start else None
+        if start and obstacle is None:
+            return []
+        return [*([obstacle] if obstacle else []), compose.in_project(compose.UP)]
+
+    async def uninstall(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:
+        """Remove the container, the profile, and last the command, so that an interrupted run can be repeated."""
+        install.refuse_in_sandbox()
+        file = _file_of(self.places, unit)
+        if self.project is None or not file.exists():
+            return self.remove(unit, what, keep)
+        folder = "" if unit.startswith("kvnode-") else file.parent.name
+        try:
+            removal = ["--profile", "*", "down"]
+            if folder:
+                removal = ["rm", "--stop", "--force", self.project.service_of(folder)]
+            docker = self.containers().docker
+            obstacle = docker.obstacle()
+            if obstacle is None and (not folder or removal[-1] in docker.containers()):
+                say(f"stopping {folder or 'all containers'}")
+                await docker.run_job(command(*removal))
+            if folder:
+                self.project.disable(folder)
+        except NotEditable as error:
+            say(f"warning: cannot edit {error}")
+            return self.remove(unit, what, keep)
+        data, text = install.remove_file(file, what, keep)
+        if obstacle is not None:
+            text += f"\nnext: {obstacle}\nnext: {compose.in_project(shlex.join(command(*removal)))}"
+        return data, text
 
     def remove(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:
         """Remove the command, which ends the program, and say how to remove the container."""
@@ -135,30 +303,24 @@ class ComposeInstaller(Installer):
 
     def how_to_start(self) -> str:
         """Start the containers, or first install the node."""
-        return self.how_to_enable([]) if self.nodes() else compose.FIRST_STEP
+        return compose.in_project(compose.UP) if self.nodes() else compose.FIRST_STEP
 
     def how_to_add(self, kind: str, name: str) -> str:
         """Install the agent."""
         return typed(self.places, "agent", "install", kind, name)
 
-    def how_to_enable(self, folders: Sequence[str]) -> str:
-        """Name the profiles that ``.env`` lacks, and the command that starts them."""
-        return compose.how_to_enable(self._node, folders)
-
-    def steps_after_restore(self) -> list[str]:
-        """Start the restored commands. The backup of another sort of host has none."""
-        if self.nodes():
-            return [self.how_to_enable(self._folders())]
-        return ["kv node install --secure"]
+    def how_to_join(self, options: str) -> str:
+        """Expect the Compose files in the same place of the home folder."""
+        if self.project is None:
+            return f"kv node install {options}"
+        folder = shlex.quote(str(self.project.folder))
+        if self.project.folder.is_relative_to(Path.home()):
+            folder = f"~/{shlex.quote(str(self.project.folder.relative_to(Path.home())))}"
+        return f"kv node install {options} --compose {folder}"
 
     def visible_needs(self, needs: Sequence[Need]) -> list[Need]:
         """Leave out the devices, which may have other names and groups in the container."""
         return _without_devices(needs)
-
-    def how_to_provide(self, program: str, needs: Sequence[Need]) -> list[str]:
-        """Name the devices to pass to the container."""
-        paths = dict.fromkeys(need.path for need in needs if isinstance(need, DeviceFile) and need.path)
-        return [f"pass {path} to the container of {program}, as in override.example.yml" for path in paths]
 
     def mismatches(self) -> list[Mismatch]:
         """Compare the installed commands with the profiles in ``.env``."""
@@ -172,19 +334,32 @@ class ComposeInstaller(Installer):
                 remedy = f"run {compose.install_command(folder)}; or {compose.how_to_disable(self._node, folder)}"
                 mismatches.append(Mismatch("error", problem, remedy))
         for folder in folders:
-            if compose.profile_of(self._node, folder) not in (None, *enabled):
+            if not self._is_enabled(folder):
                 problem = f"{folder} is installed, but its profile is not in .env"
-                mismatches.append(Mismatch("warning", problem, self.how_to_enable([folder])))
+                remedy = compose.how_to_enable(self._node, [folder])
+                if self.project is not None:
+                    remedy = f"run {InstalledContainer(self.places, f'kvagent-{folder}.service').install_command()}"
+                mismatches.append(Mismatch("warning", problem, remedy))
         return mismatches
+
+    def _is_enabled(self, folder: str) -> bool:
+        if self.project is not None:
+            with suppress(NotEditable):
+                return self.project.is_enabled(folder)
+        return compose.profile_of(self._node, folder) in (None, *compose.enabled_profiles())
 
     def version_mismatch(self, status: Mapping[str, Any]) -> Mismatch | None:
         """Compare the versions, since ``kv`` and the image are upgraded separately."""
         running = status.get("software")
         if status.get("node") != self._node or running in (None, installed_version()):
             return None
-        steps = f"upgrade the older one; after pulling or building an image, run docker compose stop && {compose.UP}"
+        steps = f"after pulling or building an image, run docker compose stop && {compose.UP}"
+        if self.project is not None:
+            steps = (
+                f"for the containers, put the new Compose files into {self.project.folder}, and run kv cluster upgrade"
+            )
         problem = f"kv is version {installed_version()}, but the containers run {running}"
-        return Mismatch("warning", problem, compose.in_project(steps))
+        return Mismatch("warning", problem, f"upgrade the older one; {steps}")
 
 
 class DemoInstaller(SystemdInstaller):
@@ -198,6 +373,6 @@ class DemoInstaller(SystemdInstaller):
         """Start the profile of the kind."""
         return shlex.join(["docker", "compose", "--profile", kind, "up", "--build", "--detach"])
 
-    def steps_after_restore(self) -> list[str]:
-        """Start all containers."""
+    async def start_restored(self) -> list[str]:
+        """Leave it to the user to start all containers."""
         return [self.how_to_start()]

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Final
 
 from kvnode.data.system.user_folders import COMPOSE_DIR, NODE_VARIABLE, containers_link
@@ -18,7 +19,7 @@ PROJECT_VARIABLE: Final = "KV_COMPOSE_PROJECT"
 PROFILES_VARIABLE: Final = "KV_COMPOSE_PROFILES"
 
 
-_SETTING: Final = r"""(?x) \s* (?:export\s+)? (?P<key>\w+) \s* [=:] [ \t]*
+SETTING: Final = r"""(?x) \s* (?:export\s+)? (?P<key>\w+) \s* [=:] [ \t]*
     (?: '(?P<literal>[^']*)' | "(?P<quoted>[^"]*)" | (?P<plain>.*?) ) \s* (?: (?<=\s)\#.* )?"""
 _REFERENCE: Final = r"\$(?:(?P<dollar>\$)|(?P<bare>\w+)|\{(?P<braced>\w+)(?::?-(?P<default>[^}]*)|:?\?[^}]*)?\})"
 
@@ -37,6 +38,11 @@ def linked_variables(environ: Mapping[str, str]) -> dict[str, str]:
     except OSError as error:
         way = f"point the link {link} to the .env of the containers, or remove it if they are gone"
         raise ServiceError(f"{file}: {error.strerror}; {way}", USAGE) from None
+    return variables_of(file, settings)
+
+
+def variables_of(file: Path, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that lead to the containers of a ``.env`` with these settings. Raises ServiceError."""
     if not settings.get("KV_NAME") or not os.path.isabs(settings.get("KV_DIR", "")):
         raise ServiceError(f"{file} must set KV_NAME, and KV_DIR to an absolute path; see env.example", USAGE)
     return {
@@ -58,7 +64,7 @@ def read_settings(text: str, environ: Mapping[str, str]) -> dict[str, str]:
         return environ.get(name, settings.get(name)) or reference["default"] or ""
 
     for line in text.splitlines():
-        if setting := re.fullmatch(_SETTING, line):
+        if setting := re.fullmatch(SETTING, line):
             value = setting["literal"]
             if value is None:
                 value = re.sub(_REFERENCE, expand, setting["quoted"] or setting["plain"] or "")

@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Literal, NamedTuple
 
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installed_unit import InstalledUnit
-from kvnode.service.needs import Need
+from kvnode.service.needs import DeviceFile, Need
 from kvnode.service.unit import AgentUnit
 
 
@@ -22,7 +22,8 @@ class Service:
     """A service to install.
 
     `words` are the arguments after ``kv``, without ``--data``. `by` is the command whose ``install`` creates it.
-    `needs_data` means that it does not find its folder through ``$STATE_DIRECTORY``.
+    `needs_data` means that it does not find its folder through ``$STATE_DIRECTORY``. `devices` are the classes of
+    devices that it may open, and `device_files` those that it is known to need.
     """
 
     kind: str
@@ -31,6 +32,7 @@ class Service:
     devices: Sequence[str] = ()
     by: str = "kv agent"
     needs_data: bool = False
+    device_files: Sequence[DeviceFile] = ()
 
     @property
     def folder(self) -> str:
@@ -58,8 +60,6 @@ class Installer(ABC):
     """False if its services have other files and devices than this command, and cannot control the machine's."""
     is_always_secured: ClassVar[bool] = False
     """True if no node runs without a key."""
-    kv: ClassVar[str] = "sudo kv"
-    """The command that installs a node on another machine of this sort."""
 
     def __init__(self, places: Places) -> None:
         self.places = places
@@ -93,12 +93,23 @@ class Installer(ABC):
         """Refuse to go on if a service that is installed now could not be started."""
 
     @abstractmethod
-    def plan_node(self, name: str, config: Path, devices: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:
-        """Plan the service of a node. A running one is left alone, unless it has to `restart`."""
+    def plan_node(self, name: str, config: Path, ports: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:
+        """Plan the service of a node with these serial ports. A running one is left alone, unless it must `restart`."""
 
     @abstractmethod
     def plan(self, service: Service, *, start: bool, hints: Sequence[str] = ()) -> InstallPlan:
         """Plan the service of an agent or a server. A running one restarts, with its new options and key."""
+
+    @abstractmethod
+    async def carry_out(self, plan: InstallPlan, *, start: bool, words: Sequence[str]) -> InstallPlan:
+        """Write a plan's files and `start` its service. Returns it with what is left to do among its hints.
+
+        `words` is the invoking command.
+        """
+
+    async def uninstall(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:
+        """Like :meth:`remove`, with the steps that have to be awaited."""
+        return self.remove(unit, what, keep)
 
     @abstractmethod
     def remove(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:
@@ -112,21 +123,21 @@ class Installer(ABC):
     def how_to_add(self, kind: str, name: str) -> str:
         """Return the command that gets an agent running which is not installed."""
 
-    def how_to_enable(self, folders: Sequence[str]) -> str | None:
-        """Return the step that starts newly installed services, or None if installing has started them."""
+    def steps_left(self, folders: Sequence[str], *, start: bool) -> list[str]:
+        """Return the steps with which the user starts services that other commands have just installed."""
+        return []
+
+    async def start_restored(self) -> list[str] | None:
+        """Start a restored host, and return what is left to do. None means that it must be installed again."""
         return None
 
-    def steps_after_restore(self) -> list[str]:
-        """Return the steps that start a restored host. There are none if its install commands must be repeated."""
-        return []
+    def how_to_join(self, options: str) -> str:
+        """Return the command that installs a node with these options on another machine of this sort."""
+        return f"sudo kv node install {options}"
 
     def visible_needs(self, needs: Sequence[Need]) -> list[Need]:
         """Return the needs of a service that this command can check."""
         return list(needs)
-
-    def how_to_provide(self, program: str, needs: Sequence[Need]) -> list[str]:
-        """Return what the user must do to give a program the other needs."""
-        return []
 
     def mismatches(self) -> list[Mismatch]:
         """Return the differences between what is installed and what gets started."""

@@ -52,8 +52,9 @@ class SystemdInstaller(Installer):
         if not install.RUNNING.is_dir():
             raise ServiceError("systemd is not running; use --no-start to only write the files", USAGE)
 
-    def plan_node(self, name: str, config: Path, devices: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:
+    def plan_node(self, name: str, config: Path, ports: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:
         """Plan the node's unit."""
+        devices = ["serial"] if ports else []
         command = _kv("node", "run", "--config", str(config.absolute()))
         unit = Unit(name, command, self.places.user, homes=_needs_homes(), devices=devices, groups=_groups())
         hints = [sudo("status", "--node", f"unix:/run/kvnode/{name}.sock")]
@@ -88,6 +89,11 @@ class SystemdInstaller(Installer):
         if start and restart and file.exists():
             commands.append(self.places.systemctl("restart", unit.file_name))
         return InstallPlan([(file, unit.text())], commands, hints)
+
+    async def carry_out(self, plan: InstallPlan, *, start: bool, words: Sequence[str]) -> InstallPlan:
+        """Write the unit, and run systemctl."""
+        install.carry_out(plan, self.places, start=start, words=words)
+        return plan
 
     def remove(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:
         """Disable the unit, and remove it."""

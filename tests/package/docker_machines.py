@@ -9,15 +9,19 @@ import subprocess
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import yaml
+
 from distribution.commands import ROOT, run
 from tests.failover.lan import until
 from tests.package.docker_files import CACHE, avahi_files, base_image, engine_programs, wheels
+from tests.package.podman import eventually
 
 ROUTER = "10.78.0.254"
 DEVICES = "10.78.0.100"
 ADDRESSES = {"attic": "10.78.0.1", "shed": "10.78.0.2", "builder": "10.78.0.3"}
 DEVICE_NAMES = "knx.lan meter.lan wago.lan akumuli.lan"
 USER_ID = 1000
+REGISTRY_HOST = "127.0.0.1:5000"
 NEXT_VERSION = "+next"
 """The suffix that makes another version of this one."""
 ENVIRONMENT = {
@@ -58,6 +62,12 @@ id avahi || useradd --system --no-log-init avahi
 printf '[server]\nenable-dbus=no\n' > /run/avahi.conf
 export LD_LIBRARY_PATH=$(echo /run/avahi/lib/*-linux-* /run/avahi/usr/lib/*-linux-* | tr ' ' :)
 /run/avahi/usr/sbin/avahi-daemon --daemonize --no-chroot --no-rlimits --file=/run/avahi.conf
+"""
+ACCOUNT = f"""
+sed -i '/^[^:]*:[^:]*:{USER_ID}:/d' /etc/passwd
+echo 'eva:*:{USER_ID}:{USER_ID}::/home/eva:/bin/sh' >> /etc/passwd
+printf 'Defaults secure_path="{ENVIRONMENT["PATH"]}"\\neva ALL=(ALL) NOPASSWD: ALL\\n' > /etc/sudoers
+ln -sf engine.sock /run/docker.sock
 """
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 
@@ -159,6 +169,10 @@ class Machine:
 
         until(is_ready, f"the engine of {self.name}", 300)
 
+    def allow_sudo(self) -> None:
+        """Give the user an account, and sudo. That drops DOCKER_HOST, so the engine gets its usual socket too."""
+        run(*self.as_root, "sh", "-ec", ACCOUNT)
+
     def start_avahi(self) -> None:
         shutil.copytree(avahi_files(), self.root / "run/avahi", symlinks=True)
         run(*self.as_root, "sh", "-ec", AVAHI)
@@ -202,6 +216,18 @@ class Machine:
         return total_kb * 1024 / 1e6
 
 
+def start_registry(switch: Switch, machine: Machine, folder: Path) -> None:
+    """Serve the images in `folder` on a machine's loopback."""
+    settings = {
+        "version": "0.1",
+        "storage": {"filesystem": {"rootdirectory": str(folder)}},
+        "http": {"addr": REGISTRY_HOST},
+    }
+    (folder / "config.yml").write_text(yaml.safe_dump(settings))
+    switch.start("sh", "-c", f"exec docker-registry serve {folder}/config.yml 2>>{folder}/log", enter=machine.network)
+    eventually(run, *machine.network, "curl", "--noproxy", "*", "--fail", f"http://{REGISTRY_HOST}/v2/")
+
+
 PUBLISH_NEXT = f"""
 sed -i 's/^\\(version = "[^"]*\\)"/\\1{NEXT_VERSION}"/' pyproject.toml
 git commit --quiet --all --message 'Next version'
@@ -225,12 +251,15 @@ def booted_builder(switch: Switch) -> Machine:
     return builder
 
 
-def template_disk(switch: Switch, *builds: str) -> Path:
+def template_disk(switch: Switch, *builds: str, registry: Path | None = None) -> Path:
     """Return the disk of a new machine. Its engine has no image of kvnode, but these `builds` are in its cache.
 
-    The clone is of this working tree, and ``git pull`` brings it a further version.
+    The clone is of this working tree, and ``git pull`` brings it a further version. The builds can push to a registry
+    that keeps its images in the folder `registry`.
     """
     builder = booted_builder(switch)
+    if registry is not None:
+        start_registry(switch, builder, registry)
     builder.sh(f"git branch --track main origin; {PUBLISH_NEXT} git switch main")
     for build in builds:
         builder.sh(build)

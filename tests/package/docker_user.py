@@ -103,23 +103,29 @@ class User:
         file = self.project / ".env"
         file.write_text(re.sub(pattern, replacement, file.read_text(), flags=re.MULTILINE))
 
-    def follow(self, *outputs: str) -> None:
-        """Make the edits that some commands have asked for, and then start the containers as they say."""
-        text = "\n".join(outputs)
-        for profiles in re.findall(r"add (\S+) to COMPOSE_PROFILES in \.env", text):
-            self.edit_settings("^COMPOSE_PROFILES=", rf"\g<0>{profiles},")
-            self.edit_settings("^(COMPOSE_PROFILES=.*),$", r"\1")
-        if services := re.findall(r"^services:\n((?:  .*\n)+)", text, re.MULTILINE):
-            (self.project / "compose.override.yml").write_text("".join(["services:\n", *services]))
-        (command,) = set(re.findall(r"docker compose up[ a-z-]*", text))
+    def install(self, line: str, own: dict[str, str] | None = None) -> str:
+        """Type a command that must leave no step with Docker to the user."""
+        return left_nothing(self.type(line, own))
+
+    def found(self, line: str) -> str:
+        """Type the command that starts a cluster, and confirm its recovery code."""
+        founding = self.start(line)
+        founding.answer(founding.expect(r"-(\w+)\s+type its last group"))
+        return left_nothing(founding.finish())
+
+    def follow(self, output: str) -> None:
+        """Start the containers as a command has said."""
+        (command,) = set(re.findall(r"docker compose up[ a-z-]*[a-z]", output))
         self.type(command)
 
-    def prepare(self) -> None:
-        """Follow "Build the image yourself"."""
-        self.shell_state = ["cd ~/kvnode"]
-        self.type("cd compose/host")
-        self.type("cp env.example .env")
-        self.edit_settings("^KV_NAME=.*", f"KV_NAME={self.machine.name}")
-        self.type("mkdir -m 700 ~/kvdata")
-        self.type("docker compose build")
-        self.type("make -C ../.. compose-kv")
+    def containers(self) -> dict[str, str]:
+        """Return the id of each service's container. All must be healthy."""
+        columns = """'{{.Label "com.docker.compose.service"}} {{.ID}} {{.Status}}'"""
+        rows = self.machine.sh(f"docker ps --all --filter name=kvhost --format {columns}").splitlines()
+        assert all(row.endswith("(healthy)") for row in rows), rows
+        return dict(row.split()[:2] for row in rows)
+
+
+def left_nothing(output: str) -> str:
+    assert not re.search(r"next: .*(docker|Docker|\.env|override)", output), output
+    return output

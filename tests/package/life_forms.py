@@ -165,7 +165,6 @@ class Containers(Form):
     address = docker_machines.ADDRESSES["attic"]
     router = docker_machines.ROUTER
     devices = docker_machines.DEVICES
-    UP = "docker compose up --detach --wait --wait-timeout 200"
 
     def __init__(self, machine: Machine, lan: tuple[str, ...]) -> None:
         self.machine = machine
@@ -182,14 +181,11 @@ class Containers(Form):
 
     def install(self) -> None:
         self.machine.start_avahi()
-        self.sh("cp env.example .env; mkdir -m 700 ~/kvdata; docker compose build; make -C ../.. compose-kv")
-        self.sh(f"kv node install --secure --yes; {self.UP}")
+        self.sh("make -C ../.. compose-kv; kv node install --secure --yes --compose .")
         self.install_programs()
-        self.sh(f"sed -i '/^COMPOSE_PROFILES=/s/$/broker,mqtt,modbus,rules/' .env; {self.UP}")
 
     def add_serial_link(self) -> None:
-        self.sh("sed '/# Nightly/,$d' override.example.yml > compose.override.yml")
-        self.sh(f"kv node install --peer serial:{ADAPTER}; {self.UP}")
+        self.sh(f"kv node install --peer serial:{ADAPTER}")
 
     def upgrade(self) -> str:
         library_time = (
@@ -197,10 +193,8 @@ class Containers(Form):
         )
         before = self.sh(library_time)
         manual = commands_of("how-to/containers")
-        for line in manual[manual.index("git pull") :]:
-            self.sh(line)
-            if line.startswith("docker compose up"):
-                break
+        for line in manual[manual.index("git pull") :][:3]:
+            self.machine.sh(line)
         assert self.sh(library_time) == before, "the new image has installed its libraries again"
         return NEXT_VERSION
 

@@ -21,10 +21,18 @@ from distribution.commands import ROOT, run, source_date
 from distribution.images import ARCHITECTURES, STAGES, Image
 from tests.failover.lan import until
 from tests.package.docker_files import CACHE
-from tests.package.docker_machines import DEVICES, ENVIRONMENT, USER_ID, Machine, Switch, booted_builder
+from tests.package.docker_machines import (
+    DEVICES,
+    ENVIRONMENT,
+    REGISTRY_HOST,
+    USER_ID,
+    Machine,
+    Switch,
+    booted_builder,
+    start_registry,
+)
 from tests.package.docker_user import User
 from tests.package.github import HOST, Release, github
-from tests.package.podman import eventually
 from tests.package.test_deb import native
 from tests.package.test_machines import KV, RELAY, assert_healthy, configure
 
@@ -34,7 +42,6 @@ pytestmark = [pytest.mark.proof, pytest.mark.timeout(3600), pytest.mark.needs(*N
 CANDIDATE = "1.0.0rc1"
 FINAL = "1.0.0"
 REPOSITORY = "Example/KVnode"
-REGISTRY_HOST = "127.0.0.1:5000"
 REGISTRY = f"{REGISTRY_HOST}/{REPOSITORY}"
 PIP_RECIPE = (
     "python3 -m venv /opt/kvnode",
@@ -53,18 +60,6 @@ class Published:
     releases: dict[str, Release]
     latest_after: dict[str, set[str]]
     """The digests that had the tag ``latest`` after each version was published."""
-
-
-def start_registry(switch: Switch, machine: Machine, folder: Path) -> None:
-    """Serve the images in `folder` on a machine's loopback."""
-    settings = {
-        "version": "0.1",
-        "storage": {"filesystem": {"rootdirectory": str(folder)}},
-        "http": {"addr": REGISTRY_HOST},
-    }
-    (folder / "config.yml").write_text(yaml.safe_dump(settings))
-    switch.start("sh", "-c", f"exec docker-registry serve {folder}/config.yml 2>>{folder}/log", enter=machine.network)
-    eventually(run, *machine.network, "curl", "--noproxy", "*", "--fail", f"http://{REGISTRY_HOST}/v2/")
 
 
 def publish(builder: Machine, version: str) -> None:
@@ -162,7 +157,6 @@ def test_compose_is_installed_and_upgraded(published: Published, switch: Switch,
         run(*machine.as_root, "sh", "-ec", "\n".join(["cd ~/kvnode", *recipe]), **ENVIRONMENT)
         user.shell_state = ["cd ~/kvnode"]
         user.type("tar -xf kvnode-*-compose.tar.gz -C ~")
-        user.type("cd ~/kvnode-compose")
 
     def switch_relay(value: str) -> None:
         user.until(r"\(done\)", "kv set home.relay true", {"true": value})
@@ -172,23 +166,14 @@ def test_compose_is_installed_and_upgraded(published: Published, switch: Switch,
     user = User(machine, [])
     user.project = machine.home / "kvnode-compose"
     install(CANDIDATE, OWN_OPT, *PIP_RECIPE)
-    user.type("cp env.example .env")
-    user.type("mkdir -m 700 ~/kvdata")
-    user.type("mkdir -p ~/.config/kvnode")
-    user.type('ln -sf "$PWD/.env" ~/.config/kvnode/containers.env')
-    founding = user.start("kv node install --secure")
-    founding.answer(founding.expect(r"-(\w+)\s+type its last group"))
-    user.follow(founding.finish())
-    user.follow(user.type("kv agent install modbus house --host meter.lan"))
+    user.found("kv node install --secure --compose ~/kvnode-compose")
+    user.install("kv agent install modbus house --host meter.lan")
     configure(user, f"kv set agent.modbus.house.relay '{RELAY}'")
     switch_relay("true")
 
     install(FINAL, PIP_RECIPE[1])
     assert f"kv is version {FINAL}, but the containers run {CANDIDATE}" in user.type("kv doctor", may_fail=True)
-    user.type("docker compose pull")
-    user.type("docker compose stop")
-    run(*machine.network, "iptables", "-A", "OUTPUT", "-p", "tcp", "--dport", "5000", "-j", "REJECT")
-    user.type("docker compose up --detach --wait")  # without the registry
+    user.type("kv cluster upgrade")
     assert json.loads(machine.sh("kv status --format json"))["software"] == FINAL
     switch_relay("false")
     assert_healthy(user)

@@ -1,10 +1,14 @@
 """docs/how-to/containers.md on two machines with a real Docker Engine each, from the first command to the last.
 
 owserver and the MQTT clients are real programs. The other devices are simulators, outside the containers.
+
+attic runs the Compose archive, and pulls from a registry on its loopback. shed builds from a clone. Both take ``kv``
+from the clone, in place of the Debian package; test_downloads.py installs it from a release.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import sys
@@ -17,17 +21,44 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import run
+from distribution.dist import pack, write_compose
+from distribution.images import Image
 from tests.docs.unrun import commands_of
 from tests.failover.lan import until
-from tests.package.docker_machines import DEVICES, NEXT_VERSION, USER_ID, Machine, Switch, template_disk
-from tests.package.docker_user import User
+from tests.package.docker_machines import (
+    DEVICES,
+    NEXT_VERSION,
+    REGISTRY_HOST,
+    USER_ID,
+    Machine,
+    Switch,
+    start_registry,
+    template_disk,
+)
+from tests.package.docker_user import User, left_nothing
 from tests.package.podman import eventually
 
 NEEDED = ("unshare", "runc", "iptables", "mmdebstrap", "curl", "owserver", "mosquitto_sub", "git:checkout")
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(5400), pytest.mark.needs(*NEEDED)]
+pytestmark = [pytest.mark.proof, pytest.mark.timeout(5400), pytest.mark.needs(*NEEDED, "docker-registry", "sudo")]
 
 KV = (sys.executable, "-m", "kvnode")
-BUILDS = ("docker build .", "docker build --target agent .", "git switch origin; docker build --target agent .")
+RELEASES = {"main": Image(REGISTRY_HOST, "agent", "1.0.0"), "origin": Image(REGISTRY_HOST, "agent", "1.0.1")}
+"""The images of the clone's two branches. Their tags need not be their versions."""
+BUILDS = (
+    "docker build .",
+    *(
+        f"git switch {branch}; docker build --target agent --tag {image.reference} .; "
+        f"docker push {image.reference}; docker rmi {image.reference}"
+        for branch, image in RELEASES.items()
+    ),
+)
+OWN_SETTINGS = """\
+# Eva's settings
+services:
+    # A bigger log.
+    modbus:
+        logging: {options: {max-size: "9m"}}  # for now
+"""
 ETS_EXPORT = '"Group name";"Address";"DatapointType"\n"Lamp";"1/0/1";"DPST-1-1"\n"Outside";"4/0/1";"DPST-9-1"\n'
 RELAY = '{"register": 0, "register_type": "coil", "dest": "home.relay", "src": true}'
 GRID = (
@@ -44,9 +75,10 @@ UNCONFIRMED_S = 45
 class Site:
     """Two machines, and the devices on their network."""
 
-    def __init__(self, stack: ExitStack, folder: Path, template: Path) -> None:
+    def __init__(self, stack: ExitStack, folder: Path, template: Path, registry: Path) -> None:
         self.switch = Switch(stack)
         self.template = template
+        self.registry = registry
         printed: list[str] = []
         self.attic = User(Machine("attic", self.switch, folder / "attic"), printed)
         self.shed = User(Machine("shed", self.switch, folder / "shed"), printed)
@@ -57,11 +89,26 @@ class Site:
     def set_up(self, user: User) -> None:
         user.machine.new_disk(self.template)
         self.boot(user)
-        user.prepare()
+        user.shell_state = ["cd ~/kvnode"]
+        user.type("make compose-kv")
+        if user is self.attic:
+            self.unpack(RELEASES["main"])
+
+    def unpack(self, image: Image) -> None:
+        """Download the Compose files of a release on attic, into an empty folder, and unpack them."""
+        home = self.attic.machine.home
+        downloads = Path(tempfile.mkdtemp(dir=home))
+        write_compose(downloads / "kvnode-compose", image)
+        pack(downloads / "kvnode-compose", downloads / f"kvnode-{image.version}-compose.tar.gz", "0")
+        run("chown", "--recursive", f"{USER_ID}:{USER_ID}", downloads)
+        self.attic.project = home / "kvnode-compose"
+        self.attic.shell_state = [f"cd ~/{downloads.name}"]
+        self.attic.type("tar -xf kvnode-*-compose.tar.gz -C ~")
 
     def boot(self, user: User) -> None:
         user.machine.boot()
         if user is self.attic:
+            start_registry(self.switch, user.machine, self.registry)
             loopback = user.machine.network
             self.switch.start("owserver", "--foreground", "-p", "127.0.0.1:4304", "--tester=28", enter=loopback)
             for kind in ("akumuli", "gpio"):
@@ -77,6 +124,11 @@ class Site:
     def toggle_relay(self, user: User) -> None:
         wanted = not self.relay_is_on()
         user.until(r"\(done\)", "kv set home.relay true", {"true": str(wanted).lower()})
+        assert self.relay_is_on() == wanted
+
+    def toggle_relay_once(self, user: User) -> None:
+        wanted = not self.relay_is_on()
+        assert "(done)" in user.type("kv set home.relay true", {"true": str(wanted).lower()})
         assert self.relay_is_on() == wanted
 
     def toggle_relay_as_home_assistant(self, machine: Machine) -> None:
@@ -101,7 +153,7 @@ class Site:
 
 
 def put_file(user: User, name: str, data: bytes) -> None:
-    file = user.machine.home / "kvdata" / name
+    file = user.machine.home / name
     file.write_bytes(data)
     os.chown(file, USER_ID, USER_ID)
 
@@ -118,11 +170,9 @@ def configure(user: User, line: str, own: dict[str, str] | None = None) -> None:
 def start_first_machine(site: Site) -> None:
     attic = site.attic
     site.set_up(attic)
-    assert "does not exist" in attic.type("docker compose up --detach --wait", may_fail=True)
-    assert "kv node install --secure" in attic.type("kv doctor", may_fail=True)
-    founding = attic.start("kv node install --secure")
-    founding.answer(founding.expect(r"-(\w+)\s+type its last group"))
-    attic.follow(founding.finish())
+    attic.found("kv node install --secure --compose ~/kvnode-compose")
+    attic.install("kv agent install knx house --host knx.lan")
+    assert attic.containers().keys() == {"resolver", "node", "backup", "knx"}
     attic.type("kv status")
     stranger = site.on_network("sh", "-c", f"! {' '.join(KV)} get home --node {attic.machine.address}:27590 2>&1")
     assert "secured" in stranger
@@ -131,7 +181,6 @@ def start_first_machine(site: Site) -> None:
 def add_agents(site: Site) -> None:
     own = {"/dev/gpiochip0": CHIP, "akumuli.lan": "127.0.0.1"}
     lines = (
-        "kv agent install knx house --host knx.lan",
         "kv agent install onewire attic --server 127.0.0.1",
         "kv agent install gpio attic --chip /dev/gpiochip0 --dest home.pins",
         "kv agent install wago house --host wago.lan --dest home.wago",
@@ -141,10 +190,10 @@ def add_agents(site: Site) -> None:
         "kv web install --listen 0.0.0.0:27580",
         "kv hass setup",
     )
-    outputs = [site.attic.type(line, own) for line in lines]
+    outputs = [site.attic.install(line, own) for line in lines]
     assert re.search(r"Broker +attic\b", outputs[-1])
     (site.password,) = re.findall(r"Password +(\S+)", outputs[-1])
-    site.attic.follow(*outputs)
+    assert len(site.attic.containers()) == 13
 
 
 def pass_values(site: Site) -> None:
@@ -154,7 +203,7 @@ def pass_values(site: Site) -> None:
 
     put_file(attic, "house.csv", ETS_EXPORT.encode())
     attic.type("kv edit agent.knx.house dest=home.knx")
-    attic.type("kv knx import house.knxproj house --src home.set", {"house.knxproj": "~/kvdata/house.csv"})
+    attic.type("kv knx import house.knxproj house --src home.set", {"house.knxproj": "~/house.csv"})
     await_value(attic, "home.knx.outside", NUMBER)
 
     pin = """kv set agent.gpio.house.lamp '{"line": "relay", "mode": "write", "dest": "home.lamp", "src": true}'"""
@@ -167,8 +216,13 @@ def pass_values(site: Site) -> None:
     attic.until(r"\(done\)", "kv set home.lamp true")
     assert "true" in site.on_network(*KV, "wago", "read", DEVICES, "2:1", "--format=json")
 
-    configure(attic, f"kv set agent.modbus.house.relay '{RELAY}'")
-    site.toggle_relay(attic)
+    assert not site.relay_is_on()
+    manual = commands_of("how-to/containers")
+    first = manual.index(f"kv set agent.modbus.house.relay '{RELAY}'")
+    printed = attic.machine.sh("\n".join(manual[first : first + 4]))  # as one paste, so each line is sent once
+    assert "(done)" in printed
+    assert printed.endswith("true")
+    assert site.relay_is_on()
 
 
 def use_values(site: Site) -> None:
@@ -195,6 +249,61 @@ def serve_clients(site: Site) -> None:
     sys.stdout.write(f"memory of attic: {attic.machine.memory_mb():.0f} MB\n")
 
 
+def log_in_a_plug(site: Site) -> None:
+    attic = site.attic
+    attic.type("kv user add plug")
+    attic.type("kv grant plug write 'mqtt.plug.#'")
+    attic.type("kv grant plug read 'mqtt.plug.#'")
+    token = attic.machine.sh("kv user token plug device --clear")
+    plug = ("-h", attic.machine.address, "-u", "plug", "-P", token)
+    controller = ("-h", attic.machine.address, "-u", "homeassistant", "-P", site.password)
+    for sender, receiver, topic in ((controller, plug, "plug/set"), (plug, controller, "plug/state")):
+        site.on_network("mosquitto_pub", *sender, "-t", topic, "-m", "ON", "-q", "1", "--retain")
+        assert site.on_network("mosquitto_sub", *receiver, "-t", topic, "-C", "1", "-W", "9") == "ON"
+
+
+def use_sudo(site: Site) -> None:
+    machine = site.attic.machine
+    machine.allow_sudo()
+    assert "needs a login" not in machine.sh("sudo kv doctor || true")
+    for line in ("status", "user add eva", "set home.hello 2", "get home.hello", "backup ~/by-sudo.tar"):
+        machine.sh(f"sudo kv {line}")
+    machine.sh("sudo kv agent install pid house")
+    assert "pid" in site.attic.containers()
+    machine.sh("sudo --preserve-env kv agent uninstall pid house")
+    assert machine.sh("find ~ -user root") == ""
+
+
+def pass_a_device(site: Site) -> None:
+    """The built-in port is a copy of /dev/zero, which only its group may open."""
+    attic = site.attic
+    override = attic.project / "compose.override.yml"
+    put_file(attic, "kvnode-compose/compose.override.yml", OWN_SETTINGS.encode())
+    run(*attic.machine.as_root, "sh", "-ec", "mknod -m 660 /dev/ttyAMA0 c 1 5; chgrp 77 /dev/ttyAMA0")
+    before = attic.containers()
+    attic.machine.sh("kv agent install modbus cellar --port /dev/ttyAMA0")
+    attic.machine.sh("docker exec kvhost-modbus-cellar-1 head -c 1 /dev/ttyAMA0; kv agent uninstall modbus cellar")
+    assert attic.containers() == before
+    assert set(OWN_SETTINGS.splitlines()) < set(override.read_text().splitlines())
+
+
+def interrupt_and_repeat(site: Site) -> None:
+    attic = site.attic
+    line = "kv agent install modbus house --host meter.lan"
+    installing = attic.start(line)
+    installing.expect("(restarting modbus)")
+    installing.answer("\x03")
+    assert "in the background" in installing.finish(may_fail=True)
+    site.toggle_relay(attic)
+    attic.install(line)
+    before = attic.containers()
+    attic.install("kv node install --secure --compose ~/kvnode-compose")
+    attic.machine.sh("cd ~/kvnode-compose; docker compose up --detach --wait")
+    assert attic.containers() == before
+    assert "Password  unchanged" in attic.install("kv hass setup")
+    assert attic.containers() == before
+
+
 def assert_healthy(user: User) -> None:
     """The clock is that of the machine that runs the test."""
     user.until(r"\A(?![\s\S]*^(error|warning(?!  clock)|kv:))", "kv doctor")
@@ -204,9 +313,8 @@ def add_second_machine(site: Site) -> None:
     attic, shed = site.attic, site.shed
     site.set_up(shed)
     inviting = attic.start("kv cluster invite shed")
-    shed.follow(shed.type(inviting.expect(r"on shed:  (.*)\n")))
+    shed.install(inviting.expect(r"on shed:  (.* --compose ~/kvnode-compose)\n"), {"~/kvnode-compose": "compose/host"})
     inviting.finish()
-    outputs = []
     for line, own in (
         ("kv agent install modbus house", {}),
         ("kv agent install modbus house", {"modbus": "hass"}),
@@ -215,8 +323,8 @@ def add_second_machine(site: Site) -> None:
     ):
         installing = shed.start(line, own)
         attic.type(installing.expect(r"run: (.*)\n"))
-        outputs.append(installing.finish())
-    shed.follow(*outputs)
+        left_nothing(installing.finish())
+    assert shed.containers().keys() == {"resolver", "node", "backup", "modbus", "hass", "knx-garden", "broker"}
     attic.until("^knx/garden +running", "kv agent status")
     assert site.active_and_standby() == (attic, shed)
 
@@ -256,8 +364,9 @@ def restart_an_engine(site: Site) -> None:
 
 def lose_a_disk(site: Site) -> None:
     attic, shed = site.attic, site.shed
-    attic.type("kv backup ~/kvdata/attic.tar")
-    assert (attic.machine.home / "kvdata/attic.tar").stat().st_mode & 0o777 == 0o600
+    services = attic.containers().keys()
+    attic.type("kv backup ~/attic.tar")
+    assert (attic.machine.home / "attic.tar").stat().st_mode & 0o777 == 0o600
     attic.until("the last good backup of attic", "kv doctor")
     backup = max(attic.machine.home.glob("kvdata/kvbackups/attic-*.tar")).read_bytes()
     attic.machine.power_off()
@@ -266,7 +375,8 @@ def lose_a_disk(site: Site) -> None:
     shed.machine.plug(is_in=False)  # so that all comes from the backup
     site.set_up(attic)
     put_file(attic, "attic.tar", backup)
-    attic.follow(attic.type("kv restore ~/kvdata/attic.tar"))
+    attic.install("kv restore ~/attic.tar --compose ~/kvnode-compose")
+    assert attic.containers().keys() >= services
     attic.type("kv agent admit modbus house")
     site.toggle_relay(attic)
     shed.machine.plug(is_in=True)
@@ -274,30 +384,73 @@ def lose_a_disk(site: Site) -> None:
 
 
 def upgrade(site: Site) -> None:
-    for user, other in ((site.shed, site.attic), (site.attic, site.shed)):
+    attic, shed = site.attic, site.shed
+    for user in (shed, attic):
         assert user.machine.sh("git status --porcelain") == ""
+        user.shell_state = ["cd ~/kvnode"]
         user.type("git pull")
-        user.type("make -C ../.. compose-kv")
-        user.type("docker compose build")
-        user.type("docker compose stop")
-        site.toggle_relay(other)
-        user.type("docker compose up --detach --wait")
-        assert NEXT_VERSION in user.until(f"{other.machine.name} .*linked", "kv status")
-    site.toggle_relay_as_home_assistant(site.attic.machine)
-    site.attic.until(r"\(done\)", "kv set home.lamp true", {"true": "false"})
+        user.type("make compose-kv")
+    site.unpack(RELEASES["origin"])
+    fail_to_pull(site)
+    for user, other in ((shed, attic), (attic, shed)):
+        upgrading = user.type("kv cluster upgrade")
+        assert re.search(rf"{re.escape(NEXT_VERSION)} +restarted", upgrading)
+        assert re.search(f"{other.machine.name} .*linked", user.type("kv status"))
+        upgraded = user.containers()
+        assert "current" in user.type("kv cluster upgrade").splitlines()[-1]
+        assert user.containers() == upgraded
+        assert len(list(user.machine.home.glob("kvdata/kvbackups/*-before-upgrade-*.tar"))) >= 1
+        if user is shed:
+            go_back_and_forth(user, upgrading)
+    site.toggle_relay_as_home_assistant(attic.machine)
+    attic.until(r"\(done\)", "kv set home.lamp true", {"true": "false"})
+
+
+def fail_to_pull(site: Site) -> None:
+    attic = site.attic
+    before = attic.containers()
+    rule = ("OUTPUT", "-p", "tcp", "--dport", REGISTRY_HOST.partition(":")[2], "-j", "REJECT")
+    run(*attic.machine.network, "iptables", "-A", *rule)
+    assert "cannot be pulled; nothing was stopped" in attic.type("kv cluster upgrade", may_fail=True)
+    run(*attic.machine.network, "iptables", "-D", *rule)
+    assert attic.containers() == before
+
+
+def go_back_and_forth(user: User, upgrading: str) -> None:
+    (setting,) = re.findall(r"to go back, set (KV_IMAGE=\S+)", upgrading)
+    user.edit_settings("^KV_IMAGE=.*", setting)
+    user.type("kv cluster upgrade --force")
+    assert NEXT_VERSION not in json.loads(user.machine.sh("kv status --format json"))["software"]
+    user.edit_settings("^KV_IMAGE=.*", "KV_IMAGE=")
+    assert re.search(rf"{re.escape(NEXT_VERSION)} +restarted", user.type("kv cluster upgrade"))
+
+
+def do_without_docker(site: Site) -> None:
+    shed = site.shed
+    socket = shed.machine.root / "run/engine.sock"
+    socket.chmod(0o600)
+    said = shed.machine.sh("kv agent uninstall knx garden; kv agent install knx garden", input="")
+    socket.chmod(0o660)
+    assert said.count("next: get access to Docker") == 2
+    for line in re.findall(r"next: (docker compose .*) \(in (.*)\)", said):
+        shed.machine.sh("cd {1}; {0}".format(*line))
+    assert "knx-garden" in shed.containers()
 
 
 def remove(site: Site) -> None:
-    (removal,) = re.findall(r"docker compose rm.*", site.attic.type("kv agent uninstall wago house"))
+    site.attic.install("kv agent uninstall wago house")
+    assert "wago" not in site.attic.containers()
+    assert "wago" not in (site.attic.project / ".env").read_text()
     site.attic.until("^wago/house +stopped", "kv agent status")
-    site.attic.type(removal)
-    assert "wago" not in site.attic.type("docker compose ps")
+    site.shed.machine.sh("kv node uninstall shed")
+    assert site.shed.containers() == {}
     for user in (site.attic, site.shed):
+        user.type("cd ~/kvnode-compose", {"kvnode-compose": str(user.project.relative_to(user.machine.home))})
         user.type("docker compose logs modbus")
         user.type("docker compose --profile '*' down --volumes --rmi all")
-        user.type("rm /usr/local/bin/kv ~/.config/kvnode/containers.env")
+        user.type("rm ~/.config/kvnode/containers.env")
         user.type("rm -r ~/kvdata")
-        assert user.machine.sh("docker ps --all --quiet; docker volume ls --quiet; docker images -q 'kv*'") == ""
+        assert user.machine.sh("docker ps --all --quiet; docker volume ls --quiet") == ""
 
 
 STEPS = (
@@ -306,28 +459,38 @@ STEPS = (
     pass_values,
     use_values,
     serve_clients,
+    log_in_a_plug,
+    use_sudo,
+    pass_a_device,
+    interrupt_and_repeat,
     add_second_machine,
     pull_the_standbys_cable,
     kill_first_machine,
     restart_an_engine,
     lose_a_disk,
     upgrade,
+    do_without_docker,
     remove,
 )
 
 
 @pytest.fixture(scope="module")
-def template() -> Path:
+def registry(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("registry")
+
+
+@pytest.fixture(scope="module")
+def template(registry: Path) -> Path:
     with ExitStack() as stack:
-        return template_disk(Switch(stack), *BUILDS)
+        return template_disk(Switch(stack), *BUILDS, registry=registry)
 
 
 @pytest.fixture
-def site(template: Path) -> Iterator[Site]:
+def site(template: Path, registry: Path) -> Iterator[Site]:
     with ExitStack() as stack:
         disks = Path(tempfile.mkdtemp(prefix="disks-", dir=template.parent))  # links need the same file system
         stack.callback(run, "rm", "--recursive", disks)
-        yield Site(stack, disks, template)
+        yield Site(stack, disks, template, registry)
 
 
 def test_two_machines_live_through_their_faults(site: Site) -> None:
@@ -376,13 +539,14 @@ def test_the_demo_gets_real_devices_is_restored_and_becomes_a_machine(site: Site
 
 def move_on_from_the_demo(site: Site) -> None:
     attic = site.attic
-    attic.prepare()
-    attic.shell_state.append("cd ~/kvnode")
+    attic.shell_state = ["cd ~/kvnode"]
     moving = commands_of("how-to/containers")
-    for line in moving[moving.index("rm -r ~/kvdata") + 1 : moving.index("kv node retire garage") + 1]:
+    for line in moving[
+        moving.index("docker compose --profile '*' down") - 1 : moving.index("kv node retire garage") + 1
+    ]:
         attic.type(line)
     await_value(attic, "home.kept", "^true")
-    attic.follow(attic.type("kv agent install knx house --host knx.lan"))
+    attic.install("kv agent install knx house --host knx.lan")
     site.switch_knx_lamp(attic, "false")
 
 

@@ -69,22 +69,20 @@ class Site:
 
 
 def join(attic: User, shed: User) -> None:
-    attic.prepare()
-    founding = attic.start("kv node install --secure")
-    founding.answer(founding.expect(r"-(\w+)\s+type its last group"))
-    attic.follow(founding.finish())
-    shed.prepare()
+    for user in (attic, shed):
+        user.type("make compose-kv")
+    attic.found("kv node install --secure --compose compose/host")
     inviting = attic.start("kv cluster invite shed")
-    shed.follow(shed.type(inviting.expect(r"on shed:  (.*)\n")))
+    shed.install(inviting.expect(r"on shed:  (.*)\n"))
     inviting.finish()
 
 
 def read_each_machines_own_bus(attic: User, shed: User) -> None:
     install = "kv agent install onewire attic --server 127.0.0.1"
-    attic.follow(attic.type(install))
+    attic.install(install)
     installing = shed.start(install, {"attic": "shed"})
     attic.type(installing.expect(r"run: (.*)\n"))
-    shed.follow(installing.finish())
+    installing.finish()
     for name in ("attic", "shed"):
         attic.type(
             "kv onewire bind attic 28.67452301EF00 home.attic.temp", {"28.67452301EF00": THERMOMETER, "attic": name}

@@ -182,6 +182,8 @@ async def _set_up_host(
             trust = await session.client.trust.get()
         is_new = trust is None or trust.value("user", USER) is None
         todo = secured_steps(agent, add_user=is_new, new_token=is_new or new_password, more=more)
+        if not installer.shares_machine:  # containers take a while, and an interruption must not lose the password
+            todo.sort(key=lambda step: not step.is_install)
     elif installer.is_always_secured:
         raise click.ClickException(f"the node is not running; start it with {installer.how_to_start()}")
     else:
@@ -197,15 +199,18 @@ async def _set_up_host(
         users.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise click.ClickException(f"{users.parent}: {error.strerror}; run sudo kv hass setup, or add --user") from None
-    printed = {step: step.run() for step in todo}
+    printed = {}
+    for step in todo:
+        if not installer.shares_machine and step.is_install:
+            click.echo(f"kv: running {step}", err=True)
+        printed[step] = step.run()
     password = printed.get(_NEW_TOKEN) or next((step.input.strip() for step in todo if step.input), None)
     refuse_unadmitted(printed.values())
     fields = {"broker": host, "addresses": _addresses(), "port": PORT, "username": USER, "password": password}
-    text = _instructions(fields)
-    if enabling := installer.how_to_enable(["mqtt", f"hass-{agent}"]):
-        fields["next"] = enabling
-        text += f"\nnext: {enabling}"
-    console.answer(fields, text)
+    left = installer.steps_left(["mqtt", f"hass-{agent}"], start=start)
+    if left:
+        fields["next"] = "\n".join(left)
+    console.answer(fields, "\n".join([_instructions(fields), *(f"next: {step}" for step in left)]))
 
 
 def _instructions(fields: dict[str, Any]) -> str:

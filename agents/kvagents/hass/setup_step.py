@@ -28,6 +28,11 @@ class SetupStep:
     def __str__(self) -> str:
         return f"kv {shlex.join(self.words)}"
 
+    @property
+    def is_install(self) -> bool:
+        """True if it installs a service."""
+        return self.words[1] == "install"
+
     def run(self, node: str | None = None) -> str:
         """Run the command and return its output. Raises ClickException."""
         command = [sys.executable, "-m", "kvnode", *self.words, *(["--node", node] if node else [])]

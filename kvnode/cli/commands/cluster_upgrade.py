@@ -13,6 +13,12 @@ import asyncclick as click
 
 from kvnode.cli.arguments.durations import Seconds
 from kvnode.cli.command import command
+from kvnode.cli.commands.cluster_upgrade_containers import (
+    ContainerUpgrade,
+    is_node_running,
+    own_containers,
+    steps_by_hand,
+)
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
@@ -27,6 +33,7 @@ RENEW_S: Final = 5.0
 POLL_S: Final = 0.2
 HINT_AFTER_S: Final = 20.0
 _STDERR: Final = 2
+_COLUMNS: Final = {"NODE": "node", "BEFORE": "before", "AFTER": "after", "STATE": "state"}
 
 
 @command(
@@ -56,7 +63,27 @@ async def upgrade(
     Install the new version first, or let --run do it. Each node checks that the new version loads and accepts its
     settings, restarts, and catches up before the next one begins. The command stops at the first node that fails. Nodes
     that already run their installed version are skipped, so it is safe to run again.
+
+    On a machine with containers, it upgrades those instead, unless you name other nodes or give --run. First unpack the
+    new Compose files, or pull the clone. It backs up, pulls or builds the image, stops the containers in order, starts
+    them, and checks them. If the pull or the build fails, nothing is stopped. --force also goes on without a backup if
+    the node does not start.
     """
+    installer = own_containers(console, names) if script is None else None
+    if installer is None:
+        await _roll_out(console, names, script, force=force, wait=wait, dry_run=dry_run)
+    elif steps := steps_by_hand(installer):
+        if is_node_running():
+            await _roll_out(console, names, script, force=force, wait=wait, dry_run=dry_run)
+        complain("\n".join(["this machine's containers are not upgraded", *(f"next: {step}" for step in steps)]))
+    else:
+        row = await ContainerUpgrade(console, installer, force=force, wait_s=wait).run(dry_run=dry_run)
+        console.show(_COLUMNS, [row])
+
+
+async def _roll_out(
+    console: Console, names: Sequence[str], script: str | None, *, force: bool, wait: float, dry_run: bool
+) -> None:
     async with console.session() as link:
         with link.limit():
             versions = _plan(await link.client.status(), names)
@@ -67,7 +94,7 @@ async def upgrade(
         {"node": name, "before": versions[name], "after": answer.get("version"), "state": answer["state"]}
         for name, answer in answers.items()
     ]
-    console.show({"NODE": "node", "BEFORE": "before", "AFTER": "after", "STATE": "state"}, rows)
+    console.show(_COLUMNS, rows)
 
 
 def _plan(status: dict[str, Any], names: Sequence[str]) -> dict[str, str | None]:

@@ -161,7 +161,10 @@ def _is_closed_to_us(address: str, error: BaseException) -> bool:
 def _needs_login(address: str) -> dict[str, Any]:
     from kvnode.service.whereabouts import sudo
 
-    way = f"run {sudo('doctor')}{'' if _is_here(address) else ' on its host'}, or get a key with kv user invite"
+    step = f"run {sudo('doctor')}{'' if _is_here(address) else ' on its host'}"
+    if _is_here(address) and hasattr(os, "geteuid") and os.geteuid() == 0:
+        step = "run kv doctor as the user who owns the node or its containers"
+    way = f"{step}, or get a key with kv user invite"
     return _finding("error", "node", f"the node at {address} is running, but it needs a login to be examined", way)
 
 

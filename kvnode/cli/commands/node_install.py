@@ -1,4 +1,4 @@
-"""``kv node install`` and ``uninstall``: run a node as a systemd system or user service.
+"""``kv node install`` and ``uninstall``: run a node as a systemd service, or in a container.
 
 The code shared by all services is in :mod:`kvnode.service`.
 """
@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.compose_folder import compose_option, plan_containers
 from kvnode.cli.arguments.idle_options import only_with
 from kvnode.cli.arguments.rows import check_names
 from kvnode.cli.command import command
@@ -75,6 +76,7 @@ _mode = click.option(
     examples=(
         "kv node install --name attic --secure --invite cellar",
         "kv node install --name cellar --join 7QW2KM-4HXT9B-3M8ZRC --peer attic.lan:27590",
+        "kv node install --secure --compose ~/kvnode-compose",
         "kv node install --name cellar --peer attic.lan:27590",
         "kv node install --user --name desk --peer 127.0.0.1:27590",
         "kv node install --name cellar --dry-run",
@@ -103,13 +105,21 @@ _mode = click.option(
 @click.option(
     "--config", type=click.Path(dir_okay=False, path_type=FilePath), metavar="FILE", help="Use this configuration file."
 )
+@compose_option
 @_mode
 @click.option("--start/--no-start", default=True, help="Start and enable it (default), or only write the files.")
 @click.option("--dry-run", is_flag=True, help="Print the files and commands without changing anything.")
 async def install(
-    console: Console, /, config: FilePath | None, user: bool | None, start: bool, dry_run: bool, **options: Any
+    console: Console,
+    /,
+    config: FilePath | None,
+    user: bool | None,
+    start: bool,
+    dry_run: bool,
+    compose: FilePath | None = None,
+    **options: Any,
 ) -> None:
-    """Install a node as a systemd service that starts now and at boot.
+    """Install a node as a systemd service or a container, which starts now and at boot.
 
     Writes a configuration file (unless --config names one) and a unit that can access only its own folder and the
     network. The service is restarted if it fails or hangs. If you repeat the command, it changes only the
@@ -118,13 +128,18 @@ async def install(
     With --secure the node starts a secured cluster, and with --join or --invitation it joins one. It then listens on
     all addresses, and announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
 
-    With compose/host, this prepares the node's container instead, and at first needs one of those three.
+    With --compose, this machine runs containers from now on, and all install commands start one instead of a service.
+    A node in a container is always secured, so it first needs one of those three options. --data then names the folder
+    for all of this machine's data (default ~/kvdata).
     """
     only_with("--secure", "--yes")
-    places = Places.chosen(user)
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
     securing = Securing(*(options[key] for key in Securing._fields))
     given = {key: value for key, value in given.items() if key not in Securing._fields}
+    setup = None
+    if compose is not None:
+        setup = plan_containers(compose, _wanted_name(securing, given), given.pop("data", None), user=user)
+    places = Places.chosen(user)
     installer = installer_for(places)
     installer.check_node(
         is_secured=securing.is_wanted or bool(installer.nodes()),
@@ -144,28 +159,39 @@ async def install(
     service.refuse_on_house(places, instead, Unit(name, ()).file_name)
     if not places.user and service.RUNNING.is_dir():  # else the files are for another machine
         service.check_readable(None if files else config)
-    devices = ["serial"] if any(peer.kind == "serial" for peer in settings.peer_addresses) else []
+    ports = [peer.path for peer in settings.peer_addresses if peer.kind == "serial"]
 
     def planned(*, restart: bool) -> InstallPlan:
-        plan = installer.plan_node(name, config, devices, start=start, restart=restart)
+        plan = installer.plan_node(name, config, ports, start=start, restart=restart)
         return replace(plan, files=[*files, *plan.files])
 
     plan = planned(restart=bool(files))
-    _warn_of_host(places, settings, devices)
+    _warn_of_host(places, settings, ["serial"] if ports else [])
     out = console.output()
     if not dry_run:
+        if setup is not None:
+            setup.write()
+            installer = installer_for(places)
         if securing.is_wanted:
             service.check_writable(plan, places, ("node", "install"))  # before a code is used up
             if await securing.make_keys(settings):
                 plan = planned(restart=True)
-        service.write(plan, places, ("node", "install"))
+        service.write(replace(plan, files=files), places, ("node", "install"))
         securing.delete_invitation()
-        service.carry_out(replace(plan, files=[]), places, start=start)
+        rest = replace(plan, files=plan.files[len(files) :])
+        plan = replace(await installer.carry_out(rest, start=start, words=("node", "install")), files=plan.files)
     out.one(plan.as_data(dry_run), lambda: plan.for_people(dry_run))
     if securing.invite and not dry_run:
         is_system_socket = settings.socket == "auto" and not places.user
         console.node = f"unix:{f'{SERVICE_DIR}/{name}.sock' if is_system_socket else settings.socket_path}"
         await securing.wait_for_hosts(console, settings)
+
+
+def _wanted_name(securing: Securing, given: Mapping[str, Any]) -> str | None:
+    """Return the name that --name or an invitation gives to the node."""
+    if securing.invitation is not None and not securing.is_used_up:
+        given = securing.with_invited(given, has_name="name" in given)
+    return given.get("name")
 
 
 def _configure(
@@ -241,7 +267,7 @@ def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any]
 @click.argument("name")
 @_mode
 async def uninstall(console: Console, name: str, user: bool | None) -> None:
-    """Stop the service of the node NAME and remove its unit.
+    """Stop the service of the node NAME and remove its unit, or all containers of this machine.
 
     Its configuration and store are kept, and their paths printed. If the node will not come back, retire it from
     another node, so that the others do not wait for it.
@@ -250,5 +276,5 @@ async def uninstall(console: Console, name: str, user: bool | None) -> None:
     places = Places.chosen(user)
     service.refuse_on_house(places, "remove all of them with kv up --uninstall", Unit(name, ()).file_name)
     keep = (places.configs / f"{name}.yaml", places.state / name)
-    data, text = installer_for(places).remove(Unit(name, ()).file_name, repr(name), keep)
+    data, text = await installer_for(places).uninstall(Unit(name, ()).file_name, repr(name), keep)
     console.output().one(data, lambda: text)

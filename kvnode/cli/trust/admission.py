@@ -86,8 +86,8 @@ def install_line(names: Sequence[str], listen: str) -> str:
 
     address = parse_address(listen, DEFAULT_PORT)
     peer = f"{platform.node()}:{address.port}" if is_wildcard(address) else shlex.quote(listen)
-    kv = installer_for(Places.chosen(None)).kv
-    return f"{kv} node install --name {names[0] if len(names) == 1 else 'NAME'} --join CODE --peer {peer}"
+    name = names[0] if len(names) == 1 else "NAME"
+    return installer_for(Places.chosen(None)).how_to_join(f"--name {name} --join CODE --peer {peer}")
 
 
 async def wait_for(link: CommandSession, admin: Admin, names: Sequence[str], how: str, kind: str = NODE) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path as FilePath
 from typing import Any, Final
@@ -32,6 +32,7 @@ from kvnode.service.needs import (
 )
 
 _FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
+_USUAL_DEVICES: Final = {"serial": "/dev/ttyUSB*", "gpio": "/dev/gpiochip*"}
 SERVERS: Final = {"mqtt": "the MQTT broker", "web": "the web page"}
 _PORTS: Final = {
     "mqtt": {"listen": 1883, "tls-listen": 8883, "websocket": 9001, "tls-websocket": 9001},
@@ -57,6 +58,23 @@ def needs_of_agent(kind: AgentKind[Any], name: str, entries: Mapping[Path, Any],
     with suppress(Failed):  # the agent reports that
         needs += map(SecretFile, machine.secret_files())
     return [*needs, *_files(machine.options)]
+
+
+def device_files(kind: AgentKind[Any], own_entry: object, needs: Sequence[Need]) -> list[DeviceFile]:
+    """Return the devices that an agent's bindings open or, before it has any, those that its own entry names.
+
+    An agent for what is attached to its host gets the usual devices of its class until it names some.
+    """
+    files = [need for need in needs if isinstance(need, DeviceFile)]
+    known = [file for file in files if file.path]
+    if known or not files:
+        return known
+    device_class = files[0].device_class
+    values = own_entry.values() if isinstance(own_entry, dict) else ()
+    paths = [value for value in values if isinstance(value, str) and value.startswith("/dev/")]
+    if not paths and kind.is_named_after_host:
+        paths = [_USUAL_DEVICES[device_class]]
+    return [DeviceFile(device_class, path) for path in paths]
 
 
 def needs_of_server(kind: str, options: Mapping[str, Any]) -> list[Need]:

@@ -25,7 +25,7 @@ from kvagents.framework.cli.console import (
     warn,
     warn_of_stars,
 )
-from kvagents.framework.cli.host_needs import needs_of_agent
+from kvagents.framework.cli.host_needs import device_files, needs_of_agent
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
     DRY_RUN,
@@ -78,7 +78,7 @@ def _command_of(kind: AgentKind[Any]) -> click.Command:
         await _install(console, kind, agent_name, Places.chosen(user), start, dry_run, given)
 
     text = (
-        f"Install an agent as a systemd service, started now and at boot: {kind.summary}.\n\n"
+        f"Install an agent as a systemd service or a container, started now and at boot: {kind.summary}.\n\n"
         f"Configuration options are written to agent.{kind.kind}.NAME once, so that you can change them "
         "there. The service has a user and a folder of its own, and is restarted if it fails.\n\n"
         "In a secured cluster, it gets a key and the rights that its configuration needs. On a host without the admin "
@@ -118,7 +118,9 @@ async def _install(
     with usage_errors():
         machine = machine_of(kind, name, {**given, "data": str(folder)})
     entries = await _entries(console, kind, name, attributes) if kind.devices or kind.tie is Tie.DIALLED else {}
-    warn_of_host(places, what, f"{kind.kind}/{name}", needs_of_agent(kind, name, entries, machine))
+    needs = needs_of_agent(kind, name, entries, machine)
+    warn_of_host(places, what, f"{kind.kind}/{name}", needs)
+    what = replace(what, device_files=device_files(kind, entries.get(ROOT / (kind.kind, name)), needs))
     prepared = Prepared(addresses)
     if not dry_run:
         check_readable(places)
@@ -127,7 +129,7 @@ async def _install(
     what = replace(what, words=_run_words(kind, name, prepared.addresses, given))
     plan = await plan_service(console, places, what, start=start, hints=prepared.hints)
     if not dry_run:
-        service.carry_out(plan, places, start=start, words=("agent", "install"))
+        plan = await installer_for(places).carry_out(plan, start=start, words=("agent", "install"))
     written = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
     data = {"entries": written, **plan.as_data(dry_run)}
     shown = [f"# {path}\n{json.dumps(value)}\n" for path, value in written.items() if dry_run]
@@ -222,18 +224,18 @@ def _run_words(kind: AgentKind[Any], name: str, addresses: Sequence[str], given:
 @click.argument("name")
 @parameters(MODE)
 async def uninstall(console: Console, kind: str, name: str, user: bool | None) -> None:
-    """Stop the service of agent NAME and remove its unit.
+    """Stop the service of agent NAME, and remove its unit or its container.
 
     Its folder, and its configuration in the tree, are kept. So is its user, which the command names.
     """
-    console.answer(*remove_service(Places.chosen(user), kind, name))
+    console.answer(*await remove_service(Places.chosen(user), kind, name))
     await report_remaining_access(console, kind, name)
 
 
 install: Final = Kinds(
     "install",
     _command_of,
-    help="Install an agent as a systemd service.\n\nEach agent has a service of its own, with only the rights that its "
-    "kind needs.",
+    help="Install an agent as a systemd service or a container.\n\nEach agent has one of its own, with only the "
+    "rights that its kind needs.",
     examples=("kv agent install onewire house", "kv agent install modbus meters --user --host meter.lan"),
 )

@@ -79,8 +79,6 @@ def warn_of_host(places: Places, service: Service, program: str, needs: Sequence
     installer = installer_for(places)
     account = new_account(places, folder_of(places, service.kind, service.name), service.devices)
     is_installed = installer.service(service.unit) is not None
-    for step in installer.how_to_provide(program, needs):
-        click.echo(f"kv: {step}", err=True)
     needs = installer.visible_needs(needs)
     install = "this command again"
     for line in warnings_before_start([ProgramNeeds(program, needs, account, is_installed, install)]).splitlines():
@@ -162,21 +160,21 @@ class HostServer:
         if not dry_run:
             if self.first_use is not None:
                 plan = replace(plan, hints=[*plan.hints, self.first_use(given, places, await is_secured(console))])
-            install.carry_out(plan, places, start=start, words=(kind, "install"))
+            plan = await installer_for(places).carry_out(plan, start=start, words=(kind, "install"))
         console.answer(plan.as_data(dry_run), plan.for_people(dry_run))
 
     async def uninstall(self, ctx: click.Context, user: bool | None) -> None:
         """Stop the service and remove its unit."""
-        console_of(ctx).answer(*remove_service(Places.chosen(user), self.words[0], ""))
+        console_of(ctx).answer(*await remove_service(Places.chosen(user), self.words[0], ""))
         await report_remaining_access(console_of(ctx), self.words[0], "")
 
 
-def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
+async def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
     """Stop the service and remove its unit, but not its folder. Return machine- and human-readable reports."""
     unit = AgentUnit(kind, check_name(name), ()).file_name
     instead = "remove the agent from the house's files, and run kv apply" if name else "run kv up --uninstall"
     install.refuse_on_house(places, instead, unit)
-    return installer_for(places).remove(unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
+    return await installer_for(places).uninstall(unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
 
 
 async def report_remaining_access(console: Console, kind: str, name: str) -> None:
