@@ -14,6 +14,10 @@ from kvnode.service.compose_project import BASE_SERVICES, NODE, Project
 from kvnode.service.docker import Docker, command, say
 from kvnode.service.errors import ServiceError
 
+_KEEP: Final = "--no-recreate"
+"""Keeps ``up`` from replacing the node under its agents. ``--no-deps`` would do that too, but in Compose 2.26 it
+changes the hash of a new container's settings, and the user's next ``up`` would replace that container."""
+
 
 def staged(file: Path) -> Path:
     """Return the place of a file's next content."""
@@ -42,12 +46,18 @@ class Containers:
                 services.append(service)
         return services
 
-    async def start_programs(self, folders: Sequence[str], files: Sequence[Path]) -> None:
-        """Start the agents or servers of some folders anew, with the staged `files`."""
-        services = [self.project.service_of(folder) for folder in folders]
-        running = await self.running()
-        await self._restart([service for service in services if service in running], files)
-        await self.docker.start(services)
+    async def start_program(self, folder: str, files: Sequence[Path]) -> None:
+        """Give the agent or the server of a folder a new container, with the staged `files`."""
+        service = self.project.service_of(folder)
+        await self.docker.wait_for_job()
+        start = ("up", "--detach", _KEEP, service)
+        if service in self.docker.containers():
+            await self._restart([service], files, command("rm", "--force", service), command(*start))
+        else:
+            _put_in_place(files)
+            if not await self.docker.show(*start):
+                raise ServiceError(f"Docker has not started {service}; its own message is above")
+        await self.docker.start([service], _KEEP, "--no-deps")
 
     async def start_node(self, files: Sequence[Path], *, is_replaced: bool) -> None:
         """Start all that is wanted. A running node restarts for staged `files`, and its agents keep running.
@@ -57,27 +67,27 @@ class Containers:
         running = await self.running()
         services = self.wanted(running)
         if NODE not in running:
-            await self._restart([], files)
+            _put_in_place(files)
             await self.docker.start(services)
             return
         if is_replaced:
-            await self._restart(services, files)
+            await self.replace(services, files)
         elif files:
-            await self._restart([NODE], files, "--no-recreate")
-        await self.docker.start(services, "--no-recreate")
+            await self._restart([NODE], files, command("up", "--detach", _KEEP, NODE))
+        await self.docker.start(services, _KEEP)
 
-    async def replace(self, services: Sequence[str], files: Sequence[Path] = (), *options: str) -> None:
-        """Stop some services in order, put the staged `files` in place, and start the services from their settings."""
+    async def replace(self, services: Sequence[str], files: Sequence[Path] = ()) -> None:
+        """Stop some services in order, and start them with their present image and settings, and the staged `files`."""
+        await self._restart(services, files, command("up", "--detach", *services))
+
+    async def _restart(self, services: Sequence[str], files: Sequence[Path], *starting: Sequence[str]) -> None:
+        if not await self.docker.show("up", "--no-start", _KEEP, *services):  # this gets the image, too
+            raise ServiceError("Docker cannot make the containers, so nothing was stopped; its own message is above")
         say(f"restarting {', '.join(services)}")
         moves = [["mv", str(staged(file)), str(file)] for file in files]
-        start = command("up", "--detach", "--no-deps", *options, *services)
-        await self.docker.run_job(command("stop", *services), *moves, start)
+        await self.docker.run_job(command("stop", *services), *moves, *starting)
 
-    async def _restart(self, services: Sequence[str], files: Sequence[Path], *options: str) -> None:
-        if not services:
-            for file in files:
-                staged(file).replace(file)
-            return
-        if not await self.docker.show("up", "--no-start", "--no-recreate", "--no-deps", *services):  # gets the image
-            raise ServiceError("Docker has no image for the new container, so nothing was stopped")
-        await self.replace(services, files, *options)
+
+def _put_in_place(files: Sequence[Path]) -> None:
+    for file in files:
+        staged(file).replace(file)

@@ -202,7 +202,7 @@ class ComposeInstaller(Installer):
             install.write(replace(plan, files=[(staged(file), text) for file, text in plan.files]), self.places, words)
             files = [file for file, _ in plan.files]
             if plan.folder:
-                await self.containers().start_programs([plan.folder], files)
+                await self.containers().start_program(plan.folder, files)
             else:
                 await self.containers().start_node(files, is_replaced=has_new_devices)
         return replace(plan, hints=[*plan.hints, *_device_hints(devices), *steps])

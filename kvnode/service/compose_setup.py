@@ -18,10 +18,14 @@ from kvnode.service.errors import REFUSED, USAGE, ServiceError
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """A ``.env`` with its new `text`, the `link` to it, and the `variables` that lead a command to its containers."""
+    """A ``.env`` with its new `text`, the `link` to it, and the `variables` that lead a command to its containers.
+
+    `changes` has only the new settings, for reports. The user's own may be secrets.
+    """
 
     env: Path
     text: str
+    changes: str
     link: Path
     variables: dict[str, str]
 
@@ -40,10 +44,12 @@ class Setup:
         text = read_text(env)
         own = env_file.settings_of(text, dict(os.environ))
         text = text or read_text(env.with_name("env.example"))
+        changes = ""
         for key, value in _wanted(own, name, data).items():
             if own.get(key) != value:
                 text = env_file.with_setting(text, key, value)
-        return cls(env, text, link, variables_of(env, read_settings(text.lstrip("\ufeff"), os.environ)))
+                changes = env_file.with_setting(changes, key, value)
+        return cls(env, text, changes, link, variables_of(env, read_settings(text.lstrip("\ufeff"), os.environ)))
 
     def write(self) -> None:
         """Make the data folder, the file and the link. Raises OSError, ServiceError."""

@@ -37,7 +37,7 @@ class Container(NamedTuple):
     """The container of a service. `image` is the name from which it was made, and `settings` is Compose's hash."""
 
     is_running: bool
-    is_healthy: bool
+    health: str
     image: str
     image_id: str
     settings: str
@@ -104,7 +104,7 @@ class Docker:
             if labels.get("com.docker.compose.oneoff") != "True":
                 containers[labels["com.docker.compose.service"]] = Container(
                     is_running=facts["State"]["Running"],
-                    is_healthy=facts["State"].get("Health", {}).get("Status", "healthy") == "healthy",
+                    health=facts["State"].get("Health", {}).get("Status", "healthy"),
                     image=facts["Config"]["Image"],
                     image_id=facts["Image"],
                     settings=labels.get("com.docker.compose.config-hash", ""),
@@ -130,19 +130,17 @@ class Docker:
     async def start(self, services: Sequence[str], *options: str, wait_s: float = HEALTHY_S) -> None:
         """Start some services, and wait until they are healthy."""
         limit = f"--wait-timeout={max(round(wait_s), 1)}"
-        if await self.show("up", "--detach", "--wait", limit, "--no-deps", *options, *services):
+        if await self.show("up", "--detach", "--wait", limit, *options, *services):
             return
         containers = self.containers()
-        for service in services:
-            if service in containers and not (containers[service].is_running and containers[service].is_healthy):
-                with suppress(ServiceError):
-                    say(
-                        self.ask(*command("logs", "--no-color", "--tail=1", service)).strip() or f"{service} has no log"
-                    )
-                raise ServiceError(f"{service} is not healthy; {in_project(f'see docker compose logs {service}')}")
-        raise ServiceError(
-            f"Docker has not started {', '.join(services)}; once that is mended, run the install command again"
-        )
+        health = {service: containers[service].health for service in services if service in containers}
+        failed = [service for service in health if health[service] == "unhealthy"]
+        late = [service for service in health if health[service] == "starting" and containers[service].is_running]
+        for service in failed or late:
+            with suppress(ServiceError):
+                say(self.ask(*command("logs", "--no-color", "--tail=1", service)).strip() or f"{service} has no log")
+            raise ServiceError(f"{service} is not healthy; {in_project(f'see docker compose logs {service}')}")
+        raise ServiceError(f"Docker has not started {', '.join(services)}; its own message is above")
 
     async def run_job(self, *commands: Sequence[str]) -> None:
         """Run commands one after the other until one fails, also if this process ends meanwhile."""

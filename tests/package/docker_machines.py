@@ -45,6 +45,7 @@ mount --bind {programs} /opt
 mkdir /run/etc /run/etc-work /run/dev
 cp /run/disk/hosts /run/disk/resolv.conf /run/etc
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work overlay /etc
+[ ! -d /etc/systemd ] || mount -t tmpfs tmpfs /etc/systemd
 mount -t tmpfs -o mode=755 tmpfs /run/dev
 (cd /dev; cp --archive null zero full random urandom tty fd stdin stdout stderr /run/dev)
 mknod -m 666 /run/dev/ptmx c 5 2

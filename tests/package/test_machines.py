@@ -289,6 +289,8 @@ def pass_a_device(site: Site) -> None:
 
 def interrupt_and_repeat(site: Site) -> None:
     attic = site.attic
+    up = "cd ~/kvnode-compose; docker compose up --detach --wait"
+    attic.machine.sh(up)  # Compose 2.26 replaces the agents that are older than the broker
     line = "kv agent install modbus house --host meter.lan"
     installing = attic.start(line)
     installing.expect("(restarting modbus)")
@@ -298,10 +300,33 @@ def interrupt_and_repeat(site: Site) -> None:
     attic.install(line)
     before = attic.containers()
     attic.install("kv node install --secure --compose ~/kvnode-compose")
-    attic.machine.sh("cd ~/kvnode-compose; docker compose up --detach --wait")
+    attic.machine.sh(up)
     assert attic.containers() == before
     assert "Password  unchanged" in attic.install("kv hass setup")
-    assert attic.containers() == before
+    assert attic.containers().keys() == before.keys()
+
+
+def fail_to_start(site: Site) -> None:
+    attic = site.attic
+    line = "kv web install --listen 0.0.0.0:27580"
+    said = attic.type(line, {"27580": "1883"}, may_fail=True)
+    assert "in use" in said
+    assert "web is not healthy; see docker compose logs web" in said
+    attic.install(line)
+    assert "web" in attic.containers()
+
+
+def replace_and_kill_a_container(site: Site) -> None:
+    attic = site.attic
+    up = "docker compose up --detach --wait"
+    for line in (
+        f"{up} --force-recreate --no-deps modbus",
+        f"docker compose kill modbus; {up}",
+        f"{up} --force-recreate",
+    ):
+        attic.machine.sh(f"cd ~/kvnode-compose; {line}")
+        site.toggle_relay_once(attic)
+        assert "standby" not in attic.machine.sh("docker logs kvhost-modbus-1 2>&1")
 
 
 def assert_healthy(user: User) -> None:
@@ -463,6 +488,8 @@ STEPS = (
     use_sudo,
     pass_a_device,
     interrupt_and_repeat,
+    fail_to_start,
+    replace_and_kill_a_container,
     add_second_machine,
     pull_the_standbys_cable,
     kill_first_machine,

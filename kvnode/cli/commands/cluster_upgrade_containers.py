@@ -146,14 +146,16 @@ class ContainerUpgrade:
         self, services: Sequence[str], settings: Mapping[str, Mapping[str, Any]], containers: Mapping[str, Container]
     ) -> bool:
         """Return True if each container has the image and the settings that the files name now."""
-        lines = self._docker.ask(*command("--profile", "*", "config", "--hash", "*")).splitlines()
+        lines = self._docker.ask(*command("config", "--hash", "*")).splitlines()
         hashes = dict(line.split() for line in lines)
         image_ids = {image: self._image_id(image) for image in {settings[service]["image"] for service in services}}
-        return all(
-            (container.image_id, container.settings) == (image_ids[settings[service]["image"]], hashes[service])
-            for service, container in containers.items()
-            if service in services
-        )
+        for service in containers.keys() & services:
+            container = containers[service]
+            if container.image_id != image_ids[settings[service]["image"]]:
+                return False
+            if service in hashes and container.settings != hashes[service]:  # one without its profile has none
+                return False
+        return True
 
     def _way_back(self, old: Container | None, image: str, backup: Path | None) -> str:
         """Say how to return to the node's `old` image. If the new `image` has taken its name, it gets another."""

@@ -180,6 +180,8 @@ async def install(
         securing.delete_invitation()
         rest = replace(plan, files=plan.files[len(files) :])
         plan = replace(await installer.carry_out(rest, start=start, words=("node", "install")), files=plan.files)
+    if setup is not None and setup.changes:
+        plan = replace(plan, files=[(setup.env, setup.changes), *plan.files])
     out.one(plan.as_data(dry_run), lambda: plan.for_people(dry_run))
     if securing.invite and not dry_run:
         is_system_socket = settings.socket == "auto" and not places.user

@@ -37,7 +37,7 @@ def with_additions(text: str, additions: dict[str, Any]) -> str:
         return _BOM + with_additions(text[1:], additions)
     content = read(text)
     expected = _merged(content, _as_text(additions))
-    for keys, value in list(_missing(content, additions, ())):
+    for keys, value in _missing(content, additions, ()):
         text = _Insertion(text).add(keys, value)
     if read(text) != expected:
         raise YamlTextError("its layout or its anchors leave no safe place for the addition")
@@ -71,11 +71,13 @@ def _merged(old: Any, new: Any) -> Any:
 
 def _missing(content: Mapping[str, Any], additions: Mapping[str, Any], keys: Keys) -> Iterator[tuple[Keys, Any]]:
     """Yield the place of each map or list that lacks something, with the entries or items that it lacks."""
+    if new := {key: value for key, value in additions.items() if key not in content}:
+        yield keys, new
     for key, value in additions.items():
-        old = content.get(key)
-        if key not in content:
-            yield keys, {key: value}
-        elif isinstance(value, dict):
+        if key in new:
+            continue
+        old = content[key]
+        if isinstance(value, dict):
             yield from _missing(old or {}, value, (*keys, key))
         elif isinstance(value, list) and (items := [item for item in value if _as_text(item) not in (old or ())]):
             yield (*keys, key), items

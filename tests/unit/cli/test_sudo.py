@@ -1,4 +1,4 @@
-"""Whom ``sudo kv`` acts as. The calls that change the ids are recorded; tests/package/test_machines.py has real sudo."""
+"""Whom ``sudo kv`` acts as. Changes of the ids are only recorded; tests/package/test_machines.py has real sudo."""
 
 from __future__ import annotations
 
