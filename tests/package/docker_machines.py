@@ -265,7 +265,7 @@ def template_disk(switch: Switch, *builds: str, registry: Path | None = None) ->
     for build in builds:
         builder.sh(build)
     builder.sh("git switch main; docker image prune --force; docker builder prune --force --keep-storage=2gb")
-    builder.sh("make install")
+    builder.sh("docker volume prune --force; make install")
     builder.stop_engine()
     builder.power_off()
     return builder.disk

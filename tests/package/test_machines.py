@@ -268,9 +268,10 @@ def use_sudo(site: Site) -> None:
     assert "needs a login" not in machine.sh("sudo kv doctor || true")
     for line in ("status", "user add eva", "set home.hello 2", "get home.hello", "backup ~/by-sudo.tar"):
         machine.sh(f"sudo kv {line}")
-    machine.sh("sudo kv agent install pid house")
-    assert "pid" in site.attic.containers()
-    machine.sh("sudo --preserve-env kv agent uninstall pid house")
+    machine.sh("sudo kv agent install rules house")
+    assert "rules" in site.attic.containers()
+    machine.sh("sudo --preserve-env kv agent uninstall rules house")
+    machine.sh("sudo kv node install --compose ~/kvnode-compose")
     assert machine.sh("find ~ -user root") == ""
 
 
