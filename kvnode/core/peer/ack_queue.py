@@ -73,10 +73,14 @@ class AckQueue:
     """The reports for a peer, by the process that they are about."""
 
     tell: dict[Process, Telling] = field(default_factory=dict)
+    """Invariant: empty, as is `told`, until the handshake has ended."""
     told: dict[Process, ReportedState] = field(default_factory=dict)
     """The state last reported for each process, so that acknowledgements need only carry changes."""
     ack_at: int | None = None
-    """The time at which the first report is due."""
+    """The time at which the first report is due.
+
+    Invariant: None while `tell` is empty.
+    """
     hurry: int | None = None
     """The token of the transaction that a writer on the peer is waiting for."""
     must_restart: bool = False
@@ -146,9 +150,10 @@ class AckQueue:
         """Report without delay until this transaction is durable."""
         self.hurry = token
 
-    def end_hurry(self) -> None:
-        """Go back to the usual delay."""
-        self.hurry = None
+    def stored(self, token: int) -> None:
+        """Go back to the usual delay if the awaited transaction is among those that are durable now."""
+        if self.hurry is not None and self.hurry <= token:
+            self.hurry = None
 
     def want(self, inc: Incarnation, tick: int, most: int) -> None:
         """Note a leaf's request for acknowledgements."""
