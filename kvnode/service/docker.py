@@ -31,6 +31,8 @@ JOB_S: Final = 300.0
 END_S: Final = 5.0
 POLL_S: Final = 0.1
 _STDERR: Final = 2
+_CLEAR_LINE: Final = "\x1b[2K"
+"""Compose puts this before each line of a log, even in a pipe."""
 
 
 class Container(NamedTuple):
@@ -138,7 +140,8 @@ class Docker:
         late = [service for service in health if health[service] == "starting" and containers[service].is_running]
         for service in failed or late:
             with suppress(ServiceError):
-                say(self.ask(*command("logs", "--no-color", "--tail=1", service)).strip() or f"{service} has no log")
+                line = self.ask(*command("logs", "--no-color", "--tail=1", service))
+                say(line.replace(_CLEAR_LINE, "").strip() or f"{service} has no log")
             raise ServiceError(f"{service} is not healthy; {in_project(f'see docker compose logs {service}')}")
         raise ServiceError(f"Docker has not started {', '.join(services)}; its own message is above")
 
