@@ -176,7 +176,7 @@ def test_the_states_of_rules():
     assert [name for name in state if state[name].active] == ["alarm", "storm"]
     assert state["shade"].wants == {P("home.blind"): Want(10, at("12:00:19"), is_wish=True, after=("cc42c99d",))}
     assert state["storm"].wants == {P("home.blind"): Want(0, at("12:00:06"), is_wish=True, is_hold=True)}
-    assert (state["pond"].schedule, state["pond"].done) == (["every 20 min UTC"], at("12:20:00"))
+    assert (state["pond"].schedule, state["pond"].handled_until) == (["every 20 min UTC"], at("12:20:00"))
 
 
 def test_a_repeating_rule_and_a_device_class():
