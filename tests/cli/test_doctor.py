@@ -91,7 +91,8 @@ def test_findings_errors_first(kv: Kv, node: FakeDoctor) -> None:
 def test_a_node_that_does_not_run(kv: Kv, stopped: list[NodeConfig]) -> None:
     got = kv("doctor", "--node", "h:1")
     assert (got.code, got.err) == (1, "")
-    assert got.out.startswith("error    node: no node answers at h:1: h:1: connection refused\n")
+    assert got.out.startswith("error    node: no node answers at h:1: connection refused\n")
+    assert "run kv doctor on that host" in got.out
     assert "--config FILE" in got.out
     assert stopped == []
 

@@ -197,7 +197,7 @@ def _no_node(address: str, why: str, config: NodeConfig | None, house: FilePath 
     from kvnode.service.install import Places
     from kvnode.service.installation import Installation
 
-    way = "start it with kv node run or systemctl start"
+    way = "start it with kv node run" if _is_here(address) else "check the address, or run kv doctor on that host"
     if _is_here(address) and (start := Installation.of_this_host().how_to_start()):
         way = f"start it with {start}"
     elif house is not None:
@@ -206,7 +206,8 @@ def _no_node(address: str, why: str, config: NodeConfig | None, house: FilePath 
             return _finding("info", "node", "this host has not run a house yet", way)
     elif config is None:
         way += "; use --config FILE to check its folder, port and peers"
-    return _finding("error", "node", f"no node answers at {address}: {why}", way)
+    reason = why.rpartition(f"{address}: ")[2]
+    return _finding("error", "node", f"no node answers at {address}: {reason}", way)
 
 
 async def _stopped(no_node: dict[str, Any], config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
