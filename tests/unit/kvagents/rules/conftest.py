@@ -1,0 +1,3 @@
+from tests.support.invariants import invariants
+
+__all__ = ["invariants"]

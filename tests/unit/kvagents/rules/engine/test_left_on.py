@@ -1,0 +1,53 @@
+"""Which outputs a new configuration leaves without an owner."""
+
+import pytest
+
+from kvagents.rules.engine.left_on import by_rule, left_on
+from kvagents.rules.model.fingerprint import Fingerprint
+from kvagents.rules.model.footprint import Setting
+from kvagents.rules.model.state import State, Want
+from kvnode.core.path import Path
+from kvnode.model.trial import TRIED
+from tests.unit.kvagents.rules.bench import IT, NOON, ROOT, home, rule_of
+
+X, SET = home("x"), home("x.set")
+
+
+def state(value=True, command=SET, want=None, undo_values=None, **fields):
+    setting = Setting(command, X, value, NOON, "", **fields)
+    wants = {X: Want(value, NOON, **want)} if want else {}
+    return State(footprint={X: setting}, wants=wants, undo_values=undo_values or {}, fingerprint=Fingerprint("1"))
+
+
+@pytest.mark.parametrize(
+    ("stored", "after"),
+    [
+        (state(), "deleted disabled edited"),
+        (state(21), ""),
+        (state(21, is_temporary=True), "deleted disabled edited"),
+        (state(is_temporary=True, end=False), "deleted disabled"),
+        (state(is_temporary=True, end=False, undo_values={SET: False}), ""),
+        (state(False, is_temporary=True, end=False), ""),
+        (state(False, want={"is_hold": True}), "disabled"),
+        (state(command=X, want={"is_hold": True}), "deleted disabled edited"),
+        (state(want={"is_withheld": True}), ""),
+        (state(command=TRIED / "x"), ""),
+        (State(active=True, wants={X: Want(5, NOON), SET: Want(0, NOON)}), "deleted disabled"),
+        (State(wants={X: Want(5, NOON)}), ""),
+    ],
+)
+def test_an_output_is_left_on_if_nothing_will_set_it_back(stored, after):
+    value = stored.footprint[X].value if stored.footprint else 5
+    fates = {
+        "deleted": ({}, {}),
+        "disabled": ({IT: IT}, {}),
+        "edited": ({IT: IT}, {IT: rule_of({"while": "a", "do": {"y": 1}})}),
+        "kept": ({IT: IT}, {IT: rule_of({"while": "a", "do": {"x": 1}})}),
+    }
+    for fate, (paths, rules) in fates.items():
+        assert left_on({IT: stored.value()}, paths, rules) == ({IT: {X: value}} if fate in after else {}), fate
+
+
+def test_an_agent_has_only_the_states_below_its_name():
+    entries = {"@.rules.house.it": {"active": True}, "@.rules.house.note": [], "@.rules.garden.it": {}}
+    assert by_rule(ROOT, {Path.parse(path): entry for path, entry in entries.items()}) == {IT: {"active": True}}
