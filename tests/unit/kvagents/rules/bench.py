@@ -1,4 +1,4 @@
-"""The rule ``it`` in a house with a door, a lock, a valve and a button. All other names are plain values."""
+"""The rule ``it`` in a house with a door, an opener, a lock, a valve, a lamp and a button. All other names are plain values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kvagents.rules.model.running import LastEvaluation, Running
 from kvagents.rules.model.state import State
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
-from kvnode.model.sources import Source
+from kvnode.model.sources import PartOf, Source
 from tests.agents.rules.house import ROOT, House, at, plan
 
 IT = ROOT / ("it",)
@@ -20,7 +20,11 @@ SECOND = timedelta(seconds=1)
 MINUTE = timedelta(minutes=1)
 HOUR = timedelta(hours=1)
 DAY = timedelta(days=1)
-ABOUT = {"home.gate": {"type": "door", "entrance": True}, "home.week": {"kind": "week", "unit": "°C"}}
+ABOUT = {
+    "home.gate": {"type": "door", "entrance": True},
+    "home.opener": {"entrance": True},
+    "home.week": {"kind": "week", "unit": "°C"},
+}
 
 
 def home(name):
@@ -28,13 +32,20 @@ def home(name):
 
 
 def _source(name, kind, accepts="level"):
-    return Source("toy/t", Path.parse(f"agent.toy.t.{name}"), kind=kind, set=home(f"{name}.set"), accepts=accepts)
+    device = PartOf(home("lamp"), "light") if name.startswith("lamp.") else None
+    return Source(
+        "toy/t", Path.parse(f"agent.toy.t.{name}"), kind=kind, set=home(f"{name}.set"), accepts=accepts, device=device
+    )
 
 
 SOURCES = {
     "home.gate": _source("gate", "cover"),
     "home.lock": _source("lock", "lock"),
     "home.valve": _source("valve", "switch"),
+    "home.opener": _source("opener", "switch"),
+    "home.lamp.switch": _source("lamp.switch", "light"),
+    "home.lamp.brightness": _source("lamp.brightness", "brightness"),
+    "home.lamp.colour_temp": _source("lamp.colour_temp", "colour_temp"),
     "home.chime": _source("chime", "button", "action"),
 }
 

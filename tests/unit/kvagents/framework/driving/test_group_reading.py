@@ -3,10 +3,8 @@
 import anyio
 import pytest
 
-from kvnode.core.path import Path
-from kvnode.model.points import Points
-from tests.support.virtual_node import anyio_backend, running, wall
-from tests.unit.kvagents.framework.driving.wired import Wired, node_with, outcome
+from tests.support.virtual_node import anyio_backend, running
+from tests.unit.kvagents.framework.driving.wired import Wired, node_with, outcome, quality
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
@@ -16,11 +14,7 @@ ALL = {"members": ["home.a", "home.b"]}
 
 async def reading(node, name="all"):
     await anyio.sleep(2)
-    points = Points()
-    for path, value in node.entries.items():
-        points.take(path, value)
-    found = await node.get(f"home.{name}")
-    return found.value, str(points.judge(Path(("home", name)), found, wall()))
+    return node.at(f"home.{name}"), await quality(node, name)
 
 
 @pytest.mark.parametrize("is_trial", [False, True])

@@ -162,3 +162,16 @@ def test_a_group_stops_pursuing_a_value_that_a_member_has_undone():
     bench.tell("on", DeviceMachine.member_writes, shared(BRIGHTNESS, 40))
     bench.at_the_wall(on=True)
     assert (bench.decision().choice, bench.decision().goal) == (None, True)
+
+
+@pytest.mark.parametrize("is_safety", [False, True])
+def test_a_value_that_has_yet_to_go_out_or_protects_the_device_does_not_give_way(is_safety):
+    bench = relay("light")
+    if is_safety:
+        bench.to_lose = 1
+        bench.impose("on", True)
+    else:
+        bench.put("on", True, RULE)
+    bench.tell("on", DeviceMachine.member_writes, shared(LIGHT, False))
+    bench.run(30)
+    assert bench.state["on"]

@@ -75,3 +75,15 @@ async def test_a_fail_safe_value_that_is_refused_at_the_stop_is_logged(caplog):
     assert [text for text in caplog.messages if "may not" in text] == [
         "home.valve may not have been set to false: it is stuck"
     ]
+
+
+@pytest.mark.parametrize(("author", "writes"), [("pid/house", 1), ("eva", 3)])
+async def test_a_control_loop_in_a_trial_does_not_wear_out_the_disk(author, writes):
+    node = node_with({"valve": "switch"})
+    node.put("@.trial", True)
+    async with running(Wired(valve=False), node):
+        node.writes.clear()
+        for _ in range(3):
+            node.put("home.valve.set", True, author=author, lease_s=30)
+            await anyio.sleep(1)
+        assert len(node.written("@.commands.wired.house.home.valve.set")) == writes

@@ -214,7 +214,7 @@ def test_a_deposed_writers_command_is_overruled_unless_it_was_an_action_that_has
     bench = Bench(described, on=False)
     bench.command(on=True)
     bench.tell("on", DeviceMachine.fenced, command(True), "too late")
-    assert result(bench) == expected
+    assert (result(bench), bench.records["on"].last.dot) == (expected, "1")
 
 
 @pytest.mark.parametrize(
@@ -230,3 +230,34 @@ def test_a_failure_says_whether_the_command_may_still_act(code, is_explained, is
         is_retried,
         {} if is_explained else {"on": code},
     )
+
+
+def test_an_action_for_a_device_that_is_away_fails_at_once_and_for_good():
+    bench = lamp()
+    bench.tell("on", DeviceMachine.away, "it is offline")
+    bench.command(fade={"brightness": 10, "seconds": 1})
+    assert result(bench, "fade") == "failed: it is offline"
+    bench.start()
+    bench.run(10)
+    assert bench.sent == []
+
+
+@pytest.mark.parametrize(("takes", "errors"), [(None, {}), (False, {"on": "read_back"})])
+def test_an_absence_explains_silence_but_no_other_error(takes, errors):
+    bench = relay()
+    bench.takes, bench.to_lose = lambda _: takes, 100 * (takes is None)
+    bench.command(on=True)
+    bench.run(100)
+    bench.power(False)
+    assert bench.errors == errors
+
+
+def test_a_command_that_has_expired_stays_so_whatever_the_clock_of_the_next_run_says():
+    bench = relay()
+    bench.command(age_s=100, on=True)
+    bench.tree["on"] = replace(bench.tree["on"], written=bench.wall)
+    bench.start()
+    bench.run(10)
+    assert (bench.outcome(), bench.sent) == ("expired", [])
+    bench.command(on=True)
+    assert bench.outcome() == "done"

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from unittest.mock import Mock, call
+from zlib import crc32
 
 import anyio
 import pytest
@@ -160,3 +161,13 @@ async def test_a_manual_mode_is_announced_once():
         outputs.declare_manual(PUMP.src, PUMP.state)
     outputs.declare_manual(P("x"))
     assert tell.mock_calls == [call(PLACE, {"manual": PUMP.state}), call(P("@.commands.toy.t.x"), {"manual": P("x")})]
+
+
+async def test_a_record_has_the_checksum_of_its_address_and_is_written_again_when_that_changes():
+    outputs, tell = outputs_of()
+    outputs.save(PUMP.src, RECORD)
+    for address, is_replaced, is_written in [("left", False, True), ("left", False, False), ("right", True, True)]:
+        tell.reset_mock()
+        outputs.addresses.plan([(PUMP, address)])
+        assert outputs.note_address(PUMP) is is_replaced
+        assert tell.mock_calls == [call(PLACE, STORED | {"addresses": [crc32(address.encode())]})] * is_written

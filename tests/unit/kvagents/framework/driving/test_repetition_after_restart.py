@@ -114,3 +114,23 @@ def test_the_last_write_is_the_fail_safe_value_unless_a_safety_hold_says_what_is
         bench.impose("on", True)
     write = bench.tell("on", DeviceMachine.leave)
     assert write == (({bench.parts["on"]: False}, True, False) if has_fail_safe and not is_held else None)
+
+
+def test_with_restore_a_lease_returns_after_a_restart_and_still_counts_as_its_writers():
+    bench = relay("power", 0, restore=True, fail_safe=1)
+    bench.command(RULE, lease_s=20, on=5)
+    bench.state["on"] = 0
+    assert restarted(bench, 1) == [5]
+    bench.connect(False)
+    bench.run(40)
+    bench.connect(True)
+    bench.run(10)
+    assert bench.written == [5, 1]
+
+
+def test_a_wish_that_still_stands_ends_a_pause_of_the_repetition():
+    bench = relay("power", 0, repeat_s=10)
+    bench.wish(on=5)
+    bench.parts["on"].repeat.pause()
+    bench.run(20)
+    assert bench.sent == [(time, {"on": 5}) for time in (0, 10, 20)]

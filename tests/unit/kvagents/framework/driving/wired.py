@@ -7,7 +7,9 @@ import anyio
 from kvagents.framework import AgentKind, Plan
 from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.planning.attributes import read_input, read_output
-from tests.support.virtual_node import VirtualNode
+from kvnode.core.path import Path
+from kvnode.model.points import Points
+from tests.support.virtual_node import VirtualNode, wall
 
 
 def node_with(points, **about):
@@ -26,6 +28,14 @@ def outcome(node, name):
     return f"{last['outcome']}: {last['message']}" if "message" in last else last["outcome"]
 
 
+async def quality(node, name):
+    points = Points()
+    for path, value in node.entries.items():
+        points.take(path, value)
+    path = Path.parse(f"home.{name}")
+    return str(points.judge(path, None if node.at(path) is None else await node.get(path), wall()))
+
+
 class Wired(AgentKind):
     kind = "wired"
 
@@ -37,6 +47,9 @@ class Wired(AgentKind):
         self.times = []
         self.faults = {}
         self.ignores = set()
+        self.takes_s = 0
+        self.options = {}
+        """More arguments for ``drive``."""
 
     def plan(self, config):
         entries = (path for path in config if path != config.root)
@@ -66,6 +79,7 @@ class Wired(AgentKind):
         async def apply(value):
             if name in self.faults:
                 raise self.faults[name]
+            await anyio.sleep(self.takes_s)
             self.sent.append((name, value))
             self.times.append(anyio.current_time())
             if (name, value) not in self.ignores:
@@ -73,4 +87,4 @@ class Wired(AgentKind):
 
         if output is None:
             await anyio.sleep_forever()
-        await drive(link, output, apply, answer_s=3 if input else 0)
+        await drive(link, output, apply, **{"answer_s": 3 if input else 0} | self.options)

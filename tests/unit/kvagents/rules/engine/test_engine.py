@@ -9,6 +9,7 @@ from kvagents.rules.engine.acts import Acts
 from kvagents.rules.engine.computed import is_in_tree
 from kvagents.rules.model.facts import Fact
 from kvnode.core.path import Path
+from kvnode.data.clock import AWAITS_SERVER
 from kvnode.model.holds import SafetyHold
 from tests.unit.kvagents.rules.bench import (
     IT,
@@ -299,6 +300,7 @@ def test_a_repair_writes_a_result_again_unless_another_rule_has_set_it(author, l
         ({"valve": {"expr": "b"}}, {home("valve.set"): None}),
         ({"if": "b", "then": {"valve": False}, "else": {"valve": True}}, {home("valve.set"): False}),
         ([{"valve": False}, "1 min", {"valve": True}], {home("valve.set"): False}),
+        ({"x": 1, "valve": True}, {home("valve.set"): True}),
         ({"x": 1}, {}),
     ],
 )
@@ -359,3 +361,214 @@ def test_a_state_is_reported_for_saving_once_for_each_change():
     house.put("12:02", a=2)
     assert engine.changed() == []
     assert not Home(WATER, a=True).engine.may_save_later
+
+
+def test_runs_that_another_agent_triggers_are_limited_to_600_a_minute():
+    for last_at, error in [
+        ("12:00:59", "it ran 600 times in a minute: it is suspended for 10 minutes"),
+        ("12:01", None),
+    ]:
+        house = Home({"when": "key", "do": {"x": 1}})
+        house.engine.running(IT).foreign_runs.extend([NOON] * 599)
+        for clock in ("12:00", last_at):
+            house.until(clock)
+            house.engine.on_event(home("key"), True, house.now, "rules/other.ring")
+            house.until(clock)
+        assert house.error == (error and ("loop", error))
+
+
+def test_a_loop_through_a_computed_value_is_noticed():
+    house = Home({"when": "a", "do": {"b": {"expr": "value + 1"}}}, a=0, b=0)
+    house.begin(rules_of({"sum": {"compute": {"a": "b"}}}).values())
+    house.put("12:00", b=1)
+    assert "it -> sum -> it" in house.error.message
+
+
+def test_nothing_is_repeated_while_a_rule_lingers():
+    house = Home({"while": "a", "linger": "5 min", "repeat": "2 min", "do": {"event": {"say": "hi"}}}, a=True)
+    assert house.state.repeat.entry() == {"did": "do", "waits": [], "due": at("12:02"), "given": {}}
+    house.put("12:03", a=False)
+    assert house.did("12:30") == ["12:00 say!hi", "12:02 say!hi"]
+
+
+@pytest.mark.parametrize(("back_at", "repeats"), [("12:15", True), ("12:15:01", False)])
+def test_a_long_outage_ends_the_repetitions_of_a_triggered_rule(back_at, repeats):
+    house = Home(
+        {"when": "key", "late": "10 min", "repeat": "5 min", "until": "hour > 13", "do": {"event": {"say": "hi"}}}
+    )
+    house.press("12:00")
+    house.boot(back_at)
+    assert bool(house.did("12:30")) is repeats
+
+
+def test_an_edge_that_has_triggered_does_not_trigger_again_although_it_may_at_first():
+    house = Home({"when": {"becomes": "a > 1", "initially": "act"}, "do": {"event": {"say": "hi"}}}, a=2)
+    house.put("12:01", a=3)
+    assert (house.did(), house.state.edges) == (["12:00 say!hi"], {"a > 1 0": True})
+
+
+def test_a_late_slot_is_no_error_if_its_if_is_false():
+    for limit, is_missed in [(20, True), (25, False)]:
+        entry = {"when": "week", "if": f"value > {limit}", "do": [{"x": 1}, "1 s", {"x": 2}]}
+        house = Home(entry, week="mon-sun 08:00 17, 12:05 21")
+        house.boot("13:00")
+        assert (house.error is not None) is is_missed
+
+
+def test_a_trigger_waits_for_the_time_server_and_is_not_late_for_that():
+    house = Home({"at": "12:05", "late": "1 min", "do": {"x": 1}})
+    house.boot("12:04", awaits_time_server=True)
+    assert (house.did("12:09"), why(house)[1]) == ([], AWAITS_SERVER)
+    house.engine.trust_clock(house.now)
+    assert (house.did("12:10"), house.error) == (["12:09 x=1"], None)
+
+
+@pytest.mark.parametrize(("watched_until", "log"), [("12:09:30", ["12:10 gate=100"]), ("12:05", [])])
+def test_a_state_rule_moves_a_door_after_a_start_only_if_the_outage_was_short(watched_until, log):
+    house = Home({"while": "a", "do": {"gate": 100}}, a=False, gate=0)
+    house._values[home("a")] = Fact(True, at("12:09:50"))
+    house.boot("12:10", watched_until=watched_until)
+    assert house.did("12:11") == log
+
+
+def test_a_door_closes_on_time_when_until_or_the_end_of_linger_is_seen():
+    for entry, values in [({"until": "b"}, {"a": False, "b": True}), ({"linger": "1 min"}, {"a": False})]:
+        house = Home({"while": "a", **entry, "do": {"x": 1}, "else": {"gate": 0}}, a=True, b=False, gate=100)
+        house.put("12:30", **values)
+        assert house.did("12:40")[-1] == ("12:30 gate=0" if "until" in entry else "12:31 gate=0")
+
+
+def test_a_rule_that_waits_for_an_answer_does_not_lapse():
+    ask = {"event": {"notify": {"message": "Close?", "actions": ["Yes"]}}}
+    house = Home({"while": "a", "do": [ask, "30 min or until answered", {"x": 1}]}, a=True)
+    house.lose("12:01", "a")
+    house.until("12:10")
+    assert (house.state.active, house.engine.explain(IT, house.now)["next"]) == (True, at("12:11"))
+
+
+def test_a_question_is_asked_again_after_a_lapse_with_its_whole_time():
+    ask = {"event": {"notify": {"message": "Close?", "actions": ["Yes"]}}}
+    entry = {"while": "a", "do": [{"x": 1}, ask, "30 min or until answered", {"y": 1}], "else": {"x": 0}}
+    house = Home(entry, a=True)
+    house.lose("12:01", "a")
+    house.did("12:10")
+    house.put("12:10", a=True)
+    assert [line[:12] for line in sorted(house.did("13:00"))] == ["12:10 notify", "12:10 x=1", "12:40 y=1"]
+
+
+@pytest.mark.parametrize(("name", "value", "is_set_again"), [("valve", True, True), ("opener", True, False)])
+def test_the_pulse_of_a_gate_is_not_given_again_after_a_lapse(name, value, is_set_again):
+    house = Home({"while": "a", "do": {name: value}, "else": {name: False}}, a=True, valve=False, opener=False)
+    house.lose("12:01", "a")
+    house.did("12:10")
+    house.put("12:10", a=True)
+    assert (house.did(), house.error) == ([f"12:10 {name}=True"] * is_set_again, None)
+
+
+def test_a_missing_helper_is_the_error_of_a_rule_that_has_no_other():
+    house = Home({"when": "key", "do": {"x": 1}})
+    house.begin([replace(house.engine.running(IT).rule, helpers=(home("a"),))])
+    assert house.error == ("input", "home.a is missing")
+    house.put("12:01", a=1)
+    assert house.error is None
+
+
+def test_a_rule_follows_neither_the_inputs_nor_the_timers_of_its_removed_text():
+    house = Home({"while": "mean_over(a, 1 min) > 0", "do": {"x": 1}}, a=1)
+    house.stop("12:00:30")
+    house.put("12:00:40", a=2)
+    assert (house.engine.due(house.now), house.engine.remove(IT, house.now)) == (None, [])
+    house.until("12:01")
+    house.last_state.past = {}
+    house.start(rule_of({"while": "mean_over(a, 1 min) > 0", "do": {"x": 1}}))
+    assert house.did("12:05") == ["12:02 x=1"]
+
+
+def test_a_rule_that_another_has_displaced_is_saved_too():
+    house = Home(
+        {"while": "a", "do": {"x": 1}},
+        {"later": {"when": "key", "do": {"x": 2}}, "idle": {"while": "b", "do": {"y": 1}}},
+        a=True,
+        b=False,
+    )
+    assert set(house.engine.changed()) == {IT, ROOT / "later", ROOT / "idle"}
+    house.state.wants[X] = replace(house.state.wants[X], is_done=True)
+    house.press("12:01")
+    assert set(house.engine.changed()) == {IT, ROOT / "later"}
+
+
+def test_a_deleted_override_uncovers_the_claim_below_it():
+    house = Home(
+        {"while": "a", "do": {"x": 7}, "else": {"restore": "x"}},
+        {"day": {"while": "b", "do": {"x": 21}}},
+        a=False,
+        b=True,
+    )
+    house.put("12:01", a=True)
+    house.stop("12:02")
+    house.engine.forget([house.last_state])
+    assert house.did("12:03") == ["12:02 x=21"]
+
+
+@pytest.mark.parametrize(("author", "log"), [("rules/house.it", ["12:01 x=1"]), ("eva", []), ("rules/house.other", [])])
+def test_a_repair_corrects_only_what_another_instance_of_the_rule_has_written(author, log):
+    house = Home({"while": "a", "do": {"x": 1}}, a=True)
+    house.did("12:01")
+    house.tell(X, 0, author=author, written=at("11:59"))
+    house.engine.repair(IT, house.now)
+    house.put("12:01", a=2)
+    assert house.did() == log
+
+
+def test_a_rule_with_a_change_to_handle_is_due_now():
+    house = Home({"while": "a", "for": "5 min", "do": {"x": 1}}, a=True)
+    assert house.engine.explain(IT, NOON)["next"] == at("12:05")
+    house.engine.on_change(home("a"), Fact(False, NOON), NOON)
+    assert house.engine.explain(IT, NOON)["next"] == house.engine.due(NOON) == NOON
+
+
+@pytest.mark.parametrize(("changed_at", "log"), [("12:09", ["12:10 x=1"]), ("12:08:59", [])])
+def test_a_change_during_an_outage_triggers_a_rule_within_late(changed_at, log):
+    house = Home({"when": "a", "late": "1 min", "do": {"x": 1}}, a=False)
+    house._values[home("a")] = Fact(True, at(changed_at))
+    house.boot("12:10", seen={home("a"): False})
+    assert house.did() == log
+
+
+def test_each_press_counts_for_a_state_rule_although_the_value_is_the_same():
+    house = Home({"while": "a", "until": "key", "do": {"x": 1}, "else": {"x": 0}}, a=False)
+    house.engine.on_change(home("key"), Fact(True, NOON, at_rest=False), NOON, is_event=True)
+    house.put("12:02", a=True)
+    house.put("12:03", a=False)
+    house.engine.on_change(home("key"), Fact(True, house.now, at_rest=False), house.now, is_event=True)
+    assert house.did("12:05") == ["12:02 x=1", "12:03 x=0"]
+
+
+def test_rules_that_are_late_together_run_in_the_order_of_their_times():
+    week = {"when": "week", "do": {"x": {"expr": "value"}}}
+    house = Home(week, {"alarm": {"at": "12:07", "do": {"y": 1}}}, week="mon-sun 08:00 17, 12:05 21")
+    house.did()
+    house.restart(at("12:08"))
+    assert house.did() == ["12:08 x=21", "12:08 y=1"]
+
+
+def test_a_lapse_gives_up_a_device_that_another_rule_wants():
+    house = Home(
+        {"while": "a", "rank": 1, "do": {"x": 1, "y": 1}}, {"day": {"while": "b", "do": {"x": 2}}}, a=True, b=True
+    )
+    house.lose("12:01", "a")
+    house.did("12:01")
+    assert house.did("12:10") == ["12:02 x=2"]
+    house.put("12:10", a=True)
+    assert house.did() == ["12:10 x=1"]
+
+
+def test_the_rest_of_else_is_traced_as_else():
+    house = Home({"while": "a", "do": {"x": 1}, "else": {"event": {"say": "hi"}}}, a=True)
+    house.lose("12:01", "a")
+    house.put("12:05", a=False)
+    assert [(run.did, run.sent) for run in house.state.runs] == [
+        ("else", {home("say"): "hi"}),
+        ("else", {}),
+        ("do", {}),
+    ]

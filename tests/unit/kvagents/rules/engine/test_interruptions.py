@@ -269,3 +269,68 @@ def test_an_outdated_state_presses_no_button():
     house.boot("12:06", may_be_outdated=True)
     why = "home.chime was not set, because another host may have done that"
     assert (house.did(), house.error) == (["12:06 x=1"], ("missed", why))
+
+
+def test_an_edit_during_a_lapse_keeps_the_rest_of_the_run():
+    entry = {"while": "a", "do": [{"valve": True}, "30 min", {"valve": False}], "else": {"valve": False}}
+    house = Home(entry, a=True, valve=False)
+    house.lose("12:01", "a")
+    house.edit("12:05", entry | {"do": [{"valve": True}, "20 min", {"valve": False}]})
+    house.put("12:10", a=True)
+    assert house.did("13:00") == ["12:10 valve=True", "12:20 valve=False"]
+
+
+@pytest.mark.parametrize(("stale", "log"), [("keep", ["12:02 y=2"]), ("end", [])])
+def test_an_edit_waits_for_a_lost_sensor_unless_the_rule_keeps_its_state(stale, log):
+    house = Home(LIGHT | {"stale": stale}, a=True)
+    house.lose("12:01:30", "a")
+    house.edit("12:02", LIGHT | {"stale": stale, "do": {"x": 1, "y": 2}})
+    assert house.did() == log
+    house.put("12:02", a=True)
+    assert house.value(home("y")) == 2
+
+
+def test_an_edit_that_adds_a_gates_pulse_says_that_it_was_not_given():
+    house = Home({"while": "a", "do": {"x": 1}}, a=True)
+    house.edit("12:01", {"while": "a", "do": {"x": 1, "opener": True}})
+    assert (house.did(), house.error) == ([], ("not_moved", "home.opener was not set, because an edit moves no door"))
+
+
+def test_a_stop_does_not_undo_what_would_move_a_door_and_a_paused_rule_does_not_go_on():
+    house = started({"when": "key", "do": [{"gate": 100, "valve": True}, "30 min", {"gate": 0, "valve": False}]})
+    house.stop("12:01")
+    assert house.did() == ["12:01 valve=False"]
+    house.last_state.suspended_until = at("12:10")
+    house.boot("12:05")
+    assert house.did("13:00") == []
+
+
+def test_another_rules_value_is_not_overwritten_when_a_stopped_run_goes_on():
+    house = Home({"when": "key", "do": [{"x": 5}, "30 min", {"x": 0}]}, {"other": {"when": "b", "do": {"x": 3}}})
+    house.press("12:00")
+    house.stop("12:02")
+    house.press("12:03", "b")
+    house.did("12:05")
+    house.start(rule_of({"when": "key", "do": [{"x": 5}, "30 min", {"x": 0}]}))
+    assert house.did("12:29") == []
+
+
+def test_the_branches_of_an_earlier_release_are_derived_from_what_it_wrote():
+    def rule(value):
+        return {"while": "a", "do": {"if": "b", "then": {"x": 1}, "else": {"x": 2, "y": value}}}
+
+    house = Home(rule(1), a=True, b=False)
+    house.state.footprint, house.state.fingerprint, house.state.taken_steps = {}, None, []
+    house.boot("12:01")
+    assert {path: one.value for path, one in house.state.footprint.items()} == {home("x"): 2, home("y"): 1}
+    house.edit("12:02", rule(3))
+    assert house.did() == ["12:02 y=3"]
+
+
+def test_a_run_follows_an_output_whose_agent_has_declared_it_meanwhile():
+    entry = {"when": "key", "do": [{"valve": True}, "30 min", {"valve": False}]}
+    house = started(entry)
+    state, valve = house.state, home("valve")
+    state.undo_values, state.footprint[valve].command = {valve: False}, valve
+    house.boot("13:00")
+    assert (house.did(), house.value(home("valve.set"))) == (["13:00 valve=False"], False)

@@ -2,7 +2,8 @@
 
 import pytest
 
-from kvagents.rules.engine.left_on import by_rule, left_on
+from kvagents.framework import Config
+from kvagents.rules.engine.left_on import by_rule, left_on, next_paths
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.footprint import Setting
 from kvagents.rules.model.state import State, Want
@@ -51,3 +52,20 @@ def test_an_output_is_left_on_if_nothing_will_set_it_back(stored, after):
 def test_an_agent_has_only_the_states_below_its_name():
     entries = {"@.rules.house.it": {"active": True}, "@.rules.house.note": [], "@.rules.garden.it": {}}
     assert by_rule(ROOT, {Path.parse(path): entry for path, entry in entries.items()}) == {IT: {"active": True}}
+
+
+def test_each_rule_that_goes_on_keeps_its_outputs_from_being_left_on():
+    names = [ROOT / name for name in ("one", "two", "gone")]
+    rules = {names[0]: rule_of({"while": "a", "do": {"x": 1}}), names[1]: rule_of({"while": "a", "do": {"y": 1}})}
+    assert left_on({name: state().value() for name in names}, {name: name for name in rules}, rules) == {}
+
+
+def test_a_state_passes_to_a_renamed_a_disabled_or_a_broken_entry_but_not_to_a_folder():
+    entry, new = {"in": "home", "while": "a", "do": {"x": 1}}, ROOT / "new"
+    rule = rule_of(entry)
+    stored = {IT: State(fingerprint=Fingerprint.of(rule)).value()}
+    assert next_paths(stored, Config(ROOT, {new: entry | {"enabled": False}}), {}) == {IT: new}
+    assert next_paths(stored, Config(ROOT, {IT: {"whle": "a"}}), {}) == {IT: IT}
+    assert next_paths(stored, Config(ROOT, {IT: {"in": "home"}, IT / "below": {}}), {}) == {}
+    for old, found in [({"sets": ["home.x"]}, {IT: new}), ({}, {})]:
+        assert next_paths({IT: {"active": True, **old}}, Config(ROOT, {new: entry}), {new: rule}) == found

@@ -247,3 +247,25 @@ def test_a_change_belongs_to_a_chain_if_it_echoes_a_write_of_the_last_ten_second
     assert [chains.leading_to(x, NOON + s * SECOND, value) for s, value in changes] == [("a",), (), ()]
     chains.note(x, ("b",), NOON)
     assert chains.leading_to(x, NOON, 2) == ("b",)
+
+
+def test_a_rule_on_trial_reads_its_output_as_it_was_before_the_old_controller_reacted():
+    rule = rule_of({"when": "key", "if": "a and b", "do": {"a": 1}})
+    tried = replace(rule, is_on_trial=True)
+    facts = facts_of(a=Fact(1, NOON), b=Fact(1))
+    facts.before_race = lambda asking, path: 0 if (asking, path) == (tried, home("a")) else None
+    assert facts.of_names(tried, "ab", NOON) == {"a": Fact(0, NOON), "b": Fact(1)}
+    assert facts.of_names(rule, "a", NOON) == {"a": Fact(1, NOON)}
+
+
+def test_the_value_of_a_trigger_is_read_in_the_domain_of_its_source():
+    rule = rule_of({"when": "valve", "if": "value and not old", "do": {"x": 1}})
+    assert Facts().holds(rule, rule.only_if, NOON, {"value": "on", "old": "off"})
+    assert combined("all", ["on", "maybe"], domain=Domain(kind("switch"))).problem == "fault"
+
+
+def test_a_condition_on_the_hour_waits_for_the_time_server_if_it_moves_a_door():
+    rule, facts = rule_of({"while": "hour > 1", "do": {"gate": 0}}), Facts()
+    facts.awaits_time_server = True
+    with pytest.raises(Undecided):
+        facts.holds(rule, rule.condition, NOON, {})

@@ -245,3 +245,27 @@ def test_an_error_ends_when_the_same_thing_is_tried_again():
     status.on_edges(None)
     status.on_inputs_known(Unknown("e"))
     assert status.error == ("missed", "d")
+
+
+@pytest.mark.parametrize(
+    ("steps", "other", "is_undone"),
+    [(False, "12:05", True), (True, "12:05", False), (False, "12:00", False)],
+)
+def test_a_run_that_only_the_other_host_has_made_is_undone_by_its_values(steps, other, is_undone):
+    running = resumed()
+    if not steps:
+        running.run.cancel()
+    state = State(runs=[TracedRun(at(other), "do", ""), TracedRun(at("11:00"), "do", "")], undo_values={X: 0})
+    assert running.run.merge(state, None) is is_undone
+    assert running.state.undo_values == ({X: 0} if is_undone else {})
+
+
+@pytest.mark.parametrize(
+    ("final", "replaced", "undone"), [(0, 5, 0), (2, 5, 5), (2, 0, 0), (2, None, 2), (True, None, False)]
+)
+def test_an_undo_value_switches_nothing_on(final, replaced, undone):
+    running = resumed()
+    running.run.on_write(X, lambda: replaced)
+    running.run.on_write(X, lambda: "the run's own value")
+    running.run.save(lambda write: final)
+    assert running.state.undo_values == {X: undone}
