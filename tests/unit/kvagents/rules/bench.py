@@ -1,4 +1,4 @@
-"""The rule ``it`` in a house with a door, an opener, a lock, a valve, a lamp and a button. All other names are plain values."""
+"""The rule ``it`` in a house with the devices of `SOURCES`. All other names are plain values."""
 
 from __future__ import annotations
 

@@ -6,6 +6,7 @@ import anyio
 import pytest
 
 from kvagents.framework.driving.device_turns import FollowedTurns
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
 from kvnode.client import Change, Put
@@ -223,3 +224,21 @@ async def test_a_write_that_moves_a_door_is_marked_while_it_is_on_its_way(name, 
         assert moving == ({Path(("agent", "wired", "house", name))} if is_marked else set())
         await anyio.sleep(2)
         assert (moving, agent.sent) == (set(), [(name, value)])
+
+
+async def test_a_device_with_repeat_gets_its_value_again_while_it_is_slow_to_obey():
+    raws = []
+
+    async def stays(raw):
+        raws.append(raw)
+        return 0
+
+    async def run(path, spec, link):
+        await drive(link, spec[1], stays, read_back=lambda raw: stays(("read", raw)))
+
+    node, agent = node_with({"x": {"kind": "power", "state": "home.x", "scale": 0.1, "repeat": 2}}), Wired()
+    agent.run = run
+    async with running(agent, node):
+        node.put("home.x.set", 5)
+        await anyio.sleep(1.3)
+        assert (raws, node.at("home.x")) == ([50, *[("read", 50)] * 4, 50], 0)

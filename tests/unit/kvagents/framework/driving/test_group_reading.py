@@ -83,3 +83,14 @@ async def test_without_a_held_member_the_write_goes_to_the_group_and_is_no_wall_
         assert await reading(node) == (True, "fresh")
         assert (agent.sent, outcome(node, "all")) == ([("all", True)], "done")
         assert node.at("@.commands.wired.house.home.a.set")["choice"] is None
+
+
+async def test_a_held_inner_group_is_left_out_with_its_members():
+    about = {"all": {"members": ["home.inner", "home.c"]}, "inner": ALL}
+    node = node_with(dict.fromkeys(("a", "b", "c", "inner", "all"), "light"), **about)
+    async with running(agent := Wired(a=True, b=True, c=True), node):
+        node.put("home.inner.set", True, author="eva [hold 600]")
+        await anyio.sleep(20)
+        node.put("home.all.set", False, author="tom")
+        await anyio.sleep(20)
+        assert agent.sent == [("inner", True), ("c", False)]

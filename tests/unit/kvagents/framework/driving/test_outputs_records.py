@@ -171,3 +171,12 @@ async def test_a_record_has_the_checksum_of_its_address_and_is_written_again_whe
         outputs.addresses.plan([(PUMP, address)])
         assert outputs.note_address(PUMP) is is_replaced
         assert tell.mock_calls == [call(PLACE, STORED | {"addresses": [crc32(address.encode())]})] * is_written
+
+
+async def test_a_record_that_is_stored_at_once_is_in_the_tree():
+    node = VirtualNode()
+    async with node.connect() as kv:
+        outputs, _ = outputs_of(kv)
+        outputs.save(PUMP.src, RECORD)
+        assert (await outputs.store(PUMP.src), node.at(PLACE)) == (True, STORED)
+    assert not await outputs.store(PUMP.src)

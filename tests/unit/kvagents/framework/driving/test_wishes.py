@@ -7,7 +7,7 @@ import pytest
 from kvagents.framework.driving.machine import DeviceMachine
 from kvnode.model.holds import DEVICE
 from tests.unit.kvagents.framework.driving.bench import RULE, T0, Bench, lamp, relay
-from tests.unit.kvagents.framework.driving.states import BLIND, DOOR, NUMBER, WISH
+from tests.unit.kvagents.framework.driving.states import BLIND, DOOR, NUMBER, THERMOSTAT, WISH
 
 LAPSED, MID_RUN, ENDED = (f"{RULE} [wish after {word}]" for word in ("lapse", "midrun", "ended"))
 
@@ -219,3 +219,23 @@ def test_a_hand_hold_is_in_force_although_its_device_refuses_it():
     bench.refuses = False
     bench.run(100)
     assert (bench.written, bench.outcome()) == ([True], "done")
+
+
+@pytest.mark.parametrize(("described", "is_awaited"), [(THERMOSTAT, True), (NUMBER, False)])
+def test_only_a_thermostat_may_yet_change_a_value_that_it_already_has(described, is_awaited):
+    bench = Bench(described, on=20)
+    bench.to_lose = 1
+    bench.command(WISH, on=20)
+    bench.at_the_wall(on=21)
+    assert (bench.decision().by is None) is is_awaited
+
+
+def test_a_device_at_its_fail_safe_value_is_not_given_its_wish_when_it_returns():
+    bench = relay("power", 0, fail_safe=1)
+    bench.command(WISH, on=5)
+    bench.connect(False)
+    bench.run(40)
+    bench.tell("on", DeviceMachine.away, "offline")
+    bench.tell("on", DeviceMachine.away, None)
+    bench.run(20)
+    assert bench.written == [5, 1]

@@ -572,3 +572,65 @@ def test_the_rest_of_else_is_traced_as_else():
         ("else", {}),
         ("do", {}),
     ]
+
+
+def test_a_change_and_a_timer_at_the_same_moment_are_both_handled():
+    house = Home({"while": "a", "do": {"x": 1}}, {"alarm": {"at": "12:05", "do": {"y": 1}}}, a=False)
+    house.now = at("12:05")
+    house.tell(home("a"), True)
+    assert sorted(house.did()) == ["12:05 x=1", "12:05 y=1"]
+
+
+def test_a_first_value_triggers_beside_the_slot_of_a_week_and_a_missed_change_has_its_old_value():
+    house = Home(
+        {"when": ["week", "a"], "initially": "act", "do": {"x": {"expr": "value"}}}, week="mon-sun 08:00 17", a=3
+    )
+    assert [run.wrote for run in house.state.runs] == [{X: 3}, {X: 17}]
+    house = Home({"when": "a", "do": {"x": {"expr": "old"}}}, a=2)
+    house.boot("12:00:30", seen={home("a"): 1})
+    assert house.did() == ["12:00:30 x=1"]
+
+
+def test_a_span_that_moves_a_door_waits_for_the_time_server():
+    house = Home({"during": "12:05-13:00", "late": "10 min", "do": {"gate": 0}}, gate=100)
+    house.boot("12:04", awaits_time_server=True, watched_until="12:03:50")
+    assert (house.did("12:06"), why(house)[1]) == ([], AWAITS_SERVER)
+    house.engine.trust_clock(house.now)
+    assert house.did("12:07") == ["12:06 gate=0"]
+
+
+def test_a_lapse_restores_a_lock_only_if_that_locks_it():
+    for was_locked, log in [(True, ["12:03 lock=True"]), (False, [])]:
+        house = Home(
+            {"while": "a", "do": {"lock": not was_locked}, "else": {"restore": "lock"}}, a=False, lock=was_locked
+        )
+        house.put("12:01", a=True)
+        house.lose("12:02", "a")
+        assert house.did("12:10")[1:] == log
+
+
+def test_a_rule_with_at_waits_for_a_clock_that_was_never_set_and_misses_nothing():
+    house = Home({"at": "12:05", "do": {"x": 1}})
+    house.engine.facts.first_date = at("12:30")
+    house.until("12:10")
+    assert (house.did(), house.error) == ([], ("clock", "the clock has not been set, so the rule waits"))
+    house.step_clock(30 * MINUTE)
+    assert (house.did(), house.error) == ([], None)
+
+
+def test_an_event_passes_the_age_of_its_cause_on_to_a_door():
+    for age_s, opens in [(30, True), (90, False)]:
+        house = Home(
+            {"when": "key", "do": {"event": {"b": "open"}}}, {"gate": {"when": "b", "do": {"gate": 100}}}, gate=0
+        )
+        house.engine.on_event(home("key"), True, NOON, late_by=age_s * SECOND)
+        assert ("12:00 gate=100" in house.did("12:01")) is opens
+
+
+def test_a_repetition_knows_which_edge_has_caused_it():
+    entry = {"when": [{"becomes": "a"}, "key"], "repeat": "1 min", "until": "b", "do": {"x": {"expr": "cause"}}}
+    house = Home(entry, a=False, b=False)
+    house.put("12:00", a=True)
+    house.until("12:01")
+    first, again = reversed(house.state.runs)
+    assert (again.why, again.wrote, house.error) == ("repeat", first.wrote, None)

@@ -105,3 +105,11 @@ def test_numbers_are_stored_once_a_minute_at_most(period_s, first, second, writt
     before = record.entry()
     note(record, second, written_s, now_s)
     assert (record.entry() != before) is is_stored
+
+
+def test_a_report_that_has_arrived_late_counts_from_when_it_was_written():
+    for written_s, mean in [(1800, 40), (1740, 40 + 80 / 60), (1700, 39)]:
+        record = record_of({0: 0}, 1740)
+        for now_s in range(1845, 3601, 15):
+            note(record, 80, written_s, now_s)
+        assert record.result("mean_over") == pytest.approx(mean)
