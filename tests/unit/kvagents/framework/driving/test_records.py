@@ -151,3 +151,8 @@ def test_only_a_choice_at_the_former_device_ends_with_it():
         operate(bench, on=True)
         bench.machine.replace_device(Path((other,)), traits(other), Record())
         assert (bench.machine.choices.current.by, bench.machine.choices.current.since) == (by, T0)
+
+
+def test_a_choice_is_recalled_for_the_part_whose_record_has_it():
+    device, *_ = device_of(BRIGHTNESS, LIGHT, record=Record(decision=Decision("c", "eva", T0)))
+    assert device.choices.current.via == BRIGHTNESS.src

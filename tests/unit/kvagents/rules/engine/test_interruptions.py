@@ -334,3 +334,25 @@ def test_a_run_follows_an_output_whose_agent_has_declared_it_meanwhile():
     state.undo_values, state.footprint[valve].command = {valve: False}, valve
     house.boot("13:00")
     assert (house.did(), house.value(home("valve.set"))) == (["13:00 valve=False"], False)
+
+
+def test_an_output_that_an_edit_moves_to_a_later_step_is_given_up_until_then():
+    house = started({"when": "key", "do": [{"x": 1, "y": 1}, "10 min", {"x": 0, "y": 0}]})
+    house.edit("12:01", {"when": "key", "do": [{"x": 1}, "10 min", {"x": 0, "y": 5}]})
+    assert house.did("13:00") == ["12:01 y=0", "12:10 x=0", "12:10 y=5"]
+
+
+def test_an_edit_during_else_ends_what_its_remaining_steps_no_longer_set():
+    entry = {"while": "a", "do": {"z": 1}, "else": [{"x": 1, "y": 1}, "10 min", {"x": 0, "y": 0}]}
+    house = Home(entry, a=True)
+    house.put("12:00", a=False)
+    house.edit("12:01", entry | {"else": [{"x": 1}, "10 min", {"x": 0}]})
+    assert house.did("13:00") == ["12:01 y=0", "12:10 x=0"]
+
+
+def test_a_person_who_has_set_one_output_does_not_keep_the_others_from_being_set_again():
+    house = started({"when": "key", "do": [{"x": 5, "y": 5}, "30 min", {"x": 0, "y": 0}]})
+    house.stop("12:02")
+    house.put("12:03", x=3)
+    house.boot("12:05")
+    assert house.did("12:29") == ["12:05 y=5"]

@@ -117,3 +117,11 @@ def test_a_run_that_the_other_host_had_ended_is_taken_back():
     assert here.did() == ["12:05 valve=True"]
     here.merge("12:06", there.stored())
     assert here.did("13:00") == ["12:06 valve=False"]
+
+
+def test_a_delay_goes_on_from_the_other_host_only_if_the_own_state_may_be_outdated():
+    for may_be_outdated, began in [(True, "11:58"), (False, "12:00")]:
+        running = running_of(WINDOW, ran("11:00", delay_began_at=NOON))
+        running.on_first_start(NOON, may_be_outdated=may_be_outdated)
+        meetings.take_facts(running, State(delay_began_at=at("11:58")), NOON)
+        assert running.state.delay_began_at == at(began)
