@@ -5,7 +5,7 @@ import pytest
 from kvagents.framework.driving.classification import classify, effect_of, expect, implied_by
 from kvagents.framework.driving.part.reports import ExpectedChange
 from kvnode.model.causes import UNKNOWN
-from tests.unit.kvagents.framework.driving.bench import traits
+from tests.unit.kvagents.framework.driving.bench import T0, traits
 from tests.unit.kvagents.framework.driving.states import (
     BLIND,
     BRIGHTNESS,
@@ -38,6 +38,16 @@ def written(described, start, value):
     return part
 
 
+def announced(described, start, end):
+    """The end is reported a second after the write, before the motor can be there."""
+    device, part = device_of(described)
+    device.reported(part, start, 0.0)
+    expect(part, end, UNKNOWN, 100)
+    device.tick(101, T0)
+    device.reported(part, end, 0.0)
+    return part
+
+
 def test_a_write_explains_any_value_soon_and_a_closer_number_for_longer():
     for described, start, value, reported, limit_s, explained in [
         (SWITCH, "a", "b", "c", 5, "ANSWER"),
@@ -66,10 +76,7 @@ def test_a_motor_may_come_closer_or_pause_but_not_turn_or_pass_its_end(described
 
 @pytest.mark.parametrize(("start", "end", "expected"), [(0, 100, "PERSON"), (100, 0, "REVERSAL")])
 def test_a_contact_says_open_at_once_so_closing_afterwards_is_no_reversal(start, end, expected):
-    part = written(DOOR, start, end)
-    part.reports.value = end
-    part.reports.on_arrival(101, 120)
-    assert origin(part, start, 130) == expected
+    assert origin(announced(DOOR, start, end), start, 130) == expected
 
 
 def test_a_late_report_of_an_overtaken_write_and_the_search_of_a_thermostat_are_answers():
@@ -158,11 +165,9 @@ def test_a_travel_begins_where_the_motor_is_known_to_be():
     expect(unread, 80, UNKNOWN, 100)
     assert (unread.reports.travel.start, unread.reports.travel.until) == (30, 130)
     for now, start in [(159, 0), (160, 100)]:
-        announced = written(BLIND, 0, 100)
-        announced.reports.value = 100
-        announced.reports.on_arrival(101, 120)
-        expect(announced, 50, UNKNOWN, now)
-        assert announced.reports.travel.start == start
+        blind = announced(BLIND, 0, 100)
+        expect(blind, 50, UNKNOWN, now)
+        assert blind.reports.travel.start == start
 
 
 def test_a_write_to_a_group_implies_values_at_its_members():
