@@ -205,7 +205,7 @@ def test_a_restore_lets_system_services_reach_their_folders(tmp_path: FilePath, 
         monkeypatch.setattr(f"kvnode.service.install.{name}", str(tmp_path / name))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.setattr("os.geteuid", lambda: 0)
-    agents = _restore(FIXTURE / "backup.tar.gz", user=False, data=None)[0].places.agents
+    agents = _restore(FIXTURE / "backup.tar.gz", user=False, data=None, compose=None)[0].places.agents
     assert [folder.stat().st_mode & 0o777 for folder in (agents, agents / "http-house")] == [0o755, 0o700]
 
 

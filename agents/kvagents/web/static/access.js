@@ -41,7 +41,8 @@ export function rightsOf({ user, rights }) {
 
 /** The scenes and groups that a person appears to have but cannot use. @param {Person} person */
 export function lossesOf({ user, cannot = [] }) {
-  return cannot.map(({ what, remedy }) => html`<p class="quiet small">${user} ${what}; to mend that, ${remedy}</p>`);
+  const texts = cannot.map(({ what, remedy }) => t("{user} {what}; to mend that, {remedy}", { user, what, remedy }));
+  return texts.map((text) => html`<p class="quiet small">${text}</p>`);
 }
 
 /** @type {(ways: OtherWay[], programs: Person[]) => unknown} */

@@ -11,6 +11,7 @@ export const GERMAN_REASONS = {
   // Rights
   "Rights": "Rechte", "Key": "Schlüssel", "Other ways in": "Weitere Zugänge", "{name}, last used {day}": "{name}, zuletzt benutzt am {day}",
   "Sees {paths}": "Sieht {paths}", "Changes {paths}": "Ändert {paths}", "Acts as {paths}": "Handelt als {paths}", "{paths}, except {others}": "{paths}, außer {others}",
+  "{user} {what}; to mend that, {remedy}": "{user} {what}. Abhilfe: {remedy}",
   "To end it: {how}": "Zum Beenden: {how}", "You may not give this answer.": "Keine Berechtigung für diese Antwort.",
   "you may not write {path}, which also sets {name}": "{path} schaltet auch {name}, und dafür fehlt die Berechtigung",
   "you may not {reason}": "Nicht erlaubt: {reason}", "you may not write {path}": "Keine Berechtigung, {path} zu ändern",
