@@ -72,6 +72,19 @@ def test_an_agent_without_a_node_records_why_it_has_fallen_back() -> None:
     assert [cause for cause, _ in groupby(causes)][-2:] == ["person", "fail-safe without a node"]
 
 
+def test_a_lease_stays_the_cause_when_its_agent_is_killed() -> None:
+    steps = "set home.valve true for 600 s; run 10 s; kill gpio/bus; start gpio/bus; run 20 s"
+    journal = play(house(steps, "gpio"))
+    assert {told.cause for look in journal.looks for told in look.told if told.value is True} <= {"person", "choice"}
+
+
+def test_the_late_answers_of_a_slow_device_are_not_called_a_wall_switch() -> None:
+    flicker = "turn home.dry false; turn home.dry true; turn home.dry false"
+    assert "device" not in logged(
+        house(f"turn home.dry true; run 10 s; bus lags; {flicker}; run 20 s", "mqtt"), "home.valve"
+    )
+
+
 def test_a_command_for_a_group_is_the_cause_of_its_members() -> None:
     text = """
         hosts pi

@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from dataclasses import replace
 
-from kvagents.framework.driving import fail_safe, manual, request_slot, wishes
+from kvagents.framework.driving import attribution, fail_safe, manual, request_slot, wishes
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.device_state import DeviceState
@@ -125,6 +125,8 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
     lease_ends = device.now + (command.lease_s or math.inf)
     if command.dot == part.records.at_start.dot and part.result(command) is None:
         part.answer(command, SENT)  # an earlier run did not see the answer
+    if was_executed and command.lease_s is not None:
+        attribution.note_running_lease(part, command)
     if was_executed and rules.restore and part.traits.is_restored:
         value = part.slots.last_value.value  # a person may have changed it since
         if value is None or command.lease_s is not None or rules.renew_within_s is not None:

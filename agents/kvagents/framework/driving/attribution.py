@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.driving.classification import Origin
+from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause
@@ -22,6 +23,8 @@ from kvnode.model.holds import Decision
 
 SEEN_WITHIN: Final = timedelta(seconds=TRAVEL_S)
 """A change that one host has seen this soon after another host's write is the effect of that write."""
+BACKLOG_S: Final = 10.0
+"""How long a slow device may take to work off writes that came in quick succession."""
 
 
 def of_write(part: PartState, delivery: Delivery, wall: datetime) -> Attribution:
@@ -75,6 +78,17 @@ def note_unexplained(part: PartState, value: Any, wall: datetime) -> None:
         part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
+def note_running_lease(part: PartState, lease: Command) -> None:
+    """Credit a lease that an earlier run has carried out. The recorded cause lacks the lease's value."""
+    current = part.causes.current
+    if current is None:
+        return
+    is_recorded = current.reason is Reason.COMMAND and current.value is None
+    is_read = current.reason is Reason.UNKNOWN and part.has(lease.value)
+    if is_recorded or is_read:
+        part.causes.note_change(Attribution.of(lease.author, lease.user, lease.value, lease.written))
+
+
 def note_origin(part: PartState, origin: Origin, before: Any, now: float, wall: datetime, *, is_first: bool) -> None:
     """Credit any other change, according to its classification."""
     reports = part.reports
@@ -83,12 +97,13 @@ def note_origin(part: PartState, origin: Origin, before: Any, now: float, wall: 
     if is_on_its_way or origin in (Origin.ANSWER, Origin.PROGRESS):
         _credit_write(part, value, wall)
         return
+    may_be_ours = is_first or now < part.causes.overtaken_at + BACKLOG_S
     effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
     if effect is not None and effect.cause is not None:
         part.causes.note_effect(effect.cause._replace(value=value))
     elif origin is Origin.RETURN:
         part.causes.note_change(Attribution(Reason.OUTAGE, value, wall))
-    elif origin is Origin.REVERSAL or (origin is Origin.PERSON and not is_first):
+    elif origin is Origin.REVERSAL or (origin is Origin.PERSON and not may_be_ours):
         part.causes.note_change(Attribution(Reason.DEVICE, value, wall))
     else:
         part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
@@ -135,8 +150,10 @@ def _follows_a_write(part: PartState, before: Any, now: float) -> bool:
     written = part.causes.written
     if not written or not part.traits.profile.has_motor or now >= part.tried_at + TRAVEL_S:
         return False
-    if part.traits.profile.is_door:  # its last write may have been refused
-        return any(part.has(write.value) for write in written[1:])
+    if any(part.has(write.value) for write in written[1:]):  # the last write may have been refused or lost
+        return True
+    if part.traits.profile.is_door:
+        return False
     position = part.reports.value
     target = written[0].value
     return all(map(is_number, (position, before, target))) and abs(position - target) < abs(before - target)
@@ -152,7 +169,7 @@ def _credit_write(part: PartState, value: Any, wall: datetime) -> None:
         if part.traits.profile.is_close(write.value, value):
             causes.note_effect(write._replace(value=value))
             return
-        if is_number(value) and not part.traits.profile.is_door:
+        if is_number(value) and not part.traits.profile.has_motor:
             break
     if isinstance(value, bool | str):
         causes.note_effect(Attribution(Reason.UNKNOWN, value, wall))

@@ -163,7 +163,7 @@ class Sender:
             written.writing = pending
             written.outages.note_write()
             cause = attribution.of_write(written, pending, self.wall)
-            written.causes.note_write(cause)
+            written.causes.note_write(cause, self.now)
             expect(written, pending.value, cause, self.now)
             values[written] = pending.value
         for other, again in ordering.undone_by_write(part, self.now):

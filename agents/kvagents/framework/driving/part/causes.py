@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from typing import Final
 
@@ -17,9 +18,13 @@ class Causes:
     current: Attribution | None = None
     written: tuple[Attribution, ...] = ()
     """The last two writes, the newest first, as far as they may still explain a change."""
+    overtaken_at: float = -math.inf
+    """When a write last went out before the device had shown the one before. A slow device may yet show both."""
 
-    def note_write(self, cause: Attribution) -> None:
+    def note_write(self, cause: Attribution, now: float) -> None:
         """Note that a write goes out. Another attempt at a value replaces the one before."""
+        if self.written and self.written[0].value not in (cause.value, (self.current or UNKNOWN).value):
+            self.overtaken_at = now
         earlier = [write for write in self.written if write.value != cause.value]
         self.written = (cause, *earlier[:1])
 
