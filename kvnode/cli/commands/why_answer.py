@@ -61,11 +61,20 @@ def answer(version: Sibling | None, cause: Cause, now: datetime, zone: tzinfo | 
     if (last := cause.last_write) is not None and last.time is not None:
         time = clock(last.time, now, zone)
         clauses.append(f"its agent stopped {time}, and sent the fail-safe value {short_value(last.value)}")
-    if cause.command is not None and cause.result is not None and not cause.result.is_carried_out:
+    is_unmet = cause.result is not None and not cause.result.is_carried_out
+    if cause.command is not None and is_unmet and not _was_held_off(cause):
         clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({cause.result})")
     if cause.verdict is not None and not cause.verdict.is_fresh:
         clauses.append(f"it is {cause.verdict}")
     return "; ".join(clauses)
+
+
+def _was_held_off(cause: Cause) -> bool:
+    """Return True if the last command came during a hold that has ended since."""
+    origin = cause.origin
+    if origin is None or origin.time is None or cause.command is None:
+        return False
+    return origin.reason is Reason.HOLD_ENDED and cause.command.time < origin.time
 
 
 def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) -> list[str]:
