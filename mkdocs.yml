@@ -22,6 +22,7 @@ markdown_extensions:
   - tables
   - toc: { permalink: true }
   - pymdownx.highlight
+  - pymdownx.quotes: { callouts: true }   # `> [!WARNING]` is a box here and on GitHub
   - pymdownx.superfences
 exclude_docs: |
   *.py
@@ -38,7 +39,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Concepts: concepts.md
       - Glossary: reference/glossary.md
       - Move from Home Assistant, evcc or Node-RED: how-to/move-from-home-assistant.md
-  - The store:
+  - The cluster:
       - Tutorial: store-tutorial.md
       - Set up:
           - Run nodes and agents: how-to/store.md
@@ -99,11 +100,17 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Add a page: how-to/add-a-page.md
       - Explanation:
           - Who decides: explanation/who-decides.md
+          - After an outage or an edit: explanation/outages.md
           - When a host dies: explanation/failover.md
       - Reference:
           - Points and commands: reference/points.md
           - What each client can do: reference/clients.md
           - Kinds of values: reference/kinds.md
+          - The language of rules: reference/rules.md
+          - MQTT in detail: reference/mqtt.md
+          - KNX in detail: reference/knx.md
+          - The web interface in detail: reference/web.md
+          - Energy management in detail: reference/ems.md
           - HTTP API: reference/http.md
           - Attributes and commands: []
       - Internals:

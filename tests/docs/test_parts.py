@@ -77,7 +77,7 @@ def needs_a_house(page: str, text: str) -> list[str]:
 
 
 def test_the_manual_has_four_parts() -> None:
-    assert list(PARTS) == ["Start", "The store", "The agents", "The house", "Maintenance"]
+    assert list(PARTS) == ["Start", "The cluster", "The agents", "The house", "Maintenance"]
 
 
 def test_no_other_page_depends_on_the_house() -> None:
