@@ -23,6 +23,7 @@ from kvagents.framework.driving.followed_holds import FollowedHolds
 from kvagents.framework.driving.followed_trial import FollowedTrial
 from kvagents.framework.driving.last_commands import LastCommands
 from kvagents.framework.driving.machine import DeviceMachine
+from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
 from kvagents.framework.planning.profiles import MAIN, place_of
@@ -232,13 +233,19 @@ class Outputs:
             value |= record.decision.value() | self.addresses.value(src)
         return self._place / src, value or ABSENT
 
-    async def store(self, src: Path) -> bool:
-        """Write the record for `src` at once. Returns False if no node is reachable."""
+    async def record_first(self, src: Path, written: datetime | None) -> None:
+        """Write the record for `src` before a command that must not be sent twice. Raises Failed to prevent that.
+
+        If the node refuses the record, a command goes out only if it was `written` during this run. An earlier run may
+        have been refused too, and have sent an older one.
+        """
         try:
-            await write_all(self._kv, dict([self.entry(src)]))
+            refusals = await write_all(self._kv, dict([self.entry(src)]))
         except KvError:
-            return False
-        return True
+            raise Failed("unavailable", "the command was not sent, because no node could record it") from None
+        for refusal in refusals.values():
+            if written is not None and written < self._since:
+                raise Failed("unavailable", f"the command may have been sent before, and cannot be recorded: {refusal}")
 
     def declare_manual(self, path: Path, output: Path | None = None) -> None:
         """Announce that a value at `path` puts a controller under manual control, for ``kv holds`` and ``kv release``.

@@ -9,7 +9,8 @@ from kvagents.framework.driving.device_turns import FollowedTurns
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
-from kvnode.client import Change, Put
+from kvnode.client import Change, Client, Put
+from kvnode.client.errors import refused
 from kvnode.core.path import Path
 from tests.support.virtual_node import anyio_backend, running
 from tests.unit.kvagents.framework.driving.wired import Wired, node_with, outcome, quality
@@ -242,3 +243,22 @@ async def test_a_device_with_repeat_gets_its_value_again_while_it_is_slow_to_obe
         node.put("home.x.set", 5)
         await anyio.sleep(1.3)
         assert (raws, node.at("home.x")) == ([50, *[("read", 50)] * 4, 50], 0)
+
+
+@pytest.mark.parametrize(("kind", "value"), [("cover", 0), ("button", True)])
+async def test_a_command_whose_record_is_refused_is_not_sent_again_after_a_restart(monkeypatch, kind, value):
+    async def batch(client, writes, *args, batch=Client.batch, **more):
+        if any(str(write.path).startswith("@.commands") for write in writes):
+            raise refused("memory_full", "the node is near its memory limit")
+        return await batch(client, writes, *args, **more)
+
+    monkeypatch.setattr(Client, "batch", batch)
+    node = node_with({"gate": {"kind": kind, "action": kind == "button"}}, gate={"type": "door", "entrance": True})
+    async with running(agent := Wired(), node):
+        await anyio.sleep(1)
+        node.put("home.gate.set", value)
+        await anyio.sleep(1)
+        assert agent.sent == [("gate", value)]
+    async with running(agent := Wired(), node):
+        await anyio.sleep(90)
+        assert agent.sent == []

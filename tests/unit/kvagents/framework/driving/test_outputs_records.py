@@ -10,6 +10,7 @@ import pytest
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.outputs import Outputs
+from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.output_rules import OutputRules
@@ -178,5 +179,7 @@ async def test_a_record_that_is_stored_at_once_is_in_the_tree():
     async with node.connect() as kv:
         outputs, _ = outputs_of(kv)
         outputs.save(PUMP.src, RECORD)
-        assert (await outputs.store(PUMP.src), node.at(PLACE)) == (True, STORED)
-    assert not await outputs.store(PUMP.src)
+        await outputs.record_first(PUMP.src, T0)
+        assert node.at(PLACE) == STORED
+    with pytest.raises(Failed, match="no node could record it"):
+        await outputs.record_first(PUMP.src, T0)
