@@ -74,6 +74,24 @@ def test_a_gate_is_closed_once_it_has_redialled(stop: str) -> None:
     """)
 
 
+@pytest.mark.parametrize("stop", ["shut down pi", "power off pi", "stop broker/bus"])
+def test_a_blind_moves_as_soon_as_it_has_redialled(stop: str) -> None:
+    play(f"""
+        hosts pi
+        device bus mqtt on pi
+        blind home.blind on bus
+        bus redials after 20 s
+        entry agent.rules.house.night {{zone: UTC, at: "12:00:40", do: {{home.blind: 0}}}}
+        agent rules house on pi
+        run until 33 s
+        {stop}
+        mend
+        within 60 s expect real home.blind = 0
+        expect 1 write to home.blind
+        within 20 s expect no errors
+    """)
+
+
 def test_an_answer_that_cannot_be_carried_out_is_reported_at_once() -> None:
     journal = play(f"""
         hosts pi

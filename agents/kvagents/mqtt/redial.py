@@ -1,7 +1,9 @@
-"""Keeps a door's one command until its device has reconnected.
+"""Keeps the command of a door or a blind until its device has reconnected.
 
 A broker that restarts or moves gives its clients time to come back before it publishes their wills. Their retained
 "online" stays meanwhile, although a command would reach nobody. The brokers' register of clients shows the difference.
+
+A lamp's lost command is simply sent again. But a door gets only one, and a blind's loss is noticed only after minutes.
 """
 
 from __future__ import annotations
@@ -30,17 +32,21 @@ async def require_connection(link: Link, output: Output, topics: Collection[str]
     """Return once the clients with wills at these availability `topics` have a broker. Raises Failed.
 
     A motor's command waits for as long as it is valid. A pulse does not, since the door may have moved by then.
+    Any other command passes at once.
     """
     if not topics or link.is_leaving:
+        return
+    part = link.outputs.machine(output).parts[output.path]
+    has_motor = part.traits.profile.has_motor
+    if not has_motor and output.path not in link.outputs.moving_doors:
         return
     missing = [topic for topic, is_connected in (await _connections(link, topics)).items() if not is_connected]
     if not missing:
         return
-    part = link.outputs.machine(output).parts[output.path]
     delivery = part.writing
-    if delivery is not None and part.traits.profile.is_door:
+    if delivery is not None and has_motor:
         with anyio.move_on_after(min(delivery.expires - SYSTEM.steady(), REDIAL_S)):
-            if await _reconnects(link, missing) and part.delivery is delivery:
+            if await _reconnects(link, missing) and part.delivery is delivery and SYSTEM.steady() < delivery.expires:
                 return
     raise Failed("offline", "its device has not reconnected since the broker was restarted")
 
