@@ -6,7 +6,7 @@ import anyio
 import anyio.lowlevel
 import pytest
 
-from kvhouse.testing import House, run_house
+from kvhouse.testing import House, play, run_house
 from kvhouse.testing.observe import look_at
 from kvnode.client import Client, Outcome
 
@@ -48,3 +48,73 @@ def test_a_press_at_the_moment_at_which_a_rule_ends_is_reported_as_done() -> Non
                 assert not (await look_at(house, "pi")).errors
 
     run_house(story)
+
+
+def garage_that_closes_at_night(sensor_host: str) -> str:
+    return f"""
+        hosts attic cellar
+        device bus mqtt on attic
+        device box gpio on {sensor_host}
+        contact home.night on box
+        door home.garage on bus
+        rule home.garage closes while home.night
+        agent rules house on {sensor_host}
+        run 16 s
+    """
+
+
+@pytest.mark.parametrize(("lasts", "writes"), [("turn home.night false", 0), ("run 1 s", 1)])
+@pytest.mark.parametrize(
+    ("sensor_host", "fault"),
+    [("cellar", "cut attic"), ("attic", "stop mqtt/bus"), ("attic", "power off bus"), ("attic", "restart broker/bus")],
+)
+def test_a_door_that_was_out_of_reach_moves_only_if_its_rule_is_still_active(
+    sensor_host: str, fault: str, lasts: str, writes: int
+) -> None:
+    play(f"""
+        {garage_that_closes_at_night(sensor_host)}
+        bus redials after 20 s
+        {fault}
+        run {25 if fault == "power off bus" else 1} s
+        turn home.night true
+        run 1 s
+        {lasts}
+        run 12 s
+        mend
+        run 60 s
+        expect {writes} writes to home.garage
+        check laws
+    """)
+
+
+@pytest.mark.parametrize("fault", ["run 0 s", "slow attic by 2 s"])
+def test_a_rule_that_is_active_for_a_moment_moves_a_door_within_reach(fault: str) -> None:
+    play(f"""
+        {garage_that_closes_at_night("cellar")}
+        {fault}
+        turn home.night true
+        run 1 s
+        turn home.night false
+        run 40 s
+        expect real home.garage = 0
+        expect outcome of home.garage is done
+        expect 1 write to home.garage
+        expect no errors
+    """)
+
+
+def test_a_door_that_turns_back_after_its_rule_has_ended_behind_a_cut_is_reported() -> None:
+    play(f"""
+        {garage_that_closes_at_night("cellar")}
+        bus jams
+        slow attic by 2 s
+        turn home.night true
+        run 3 s
+        cut attic
+        turn home.night false
+        run 6 s
+        heal
+        within 40 s expect error stopped at mqtt.bus
+        run 60 s
+        expect 1 write to home.garage
+    """)
