@@ -69,9 +69,12 @@ def own_effects_end_no_hold(journal: Journal) -> Iterator[str]:
 
 
 def stopped_doors_stay(journal: Journal) -> Iterator[str]:
-    """A door that has met an obstacle has an error. One contact shows that only when the travel time is up."""
+    """A door that has met an obstacle has an error.
+
+    A motor reports that at once. Two contacts show it when the door is back at the top, and one when its time is up.
+    """
     for door in _channels(journal, "door"):
-        notice_s = CLOSING_S if door.attributes.get("contacts") == 1 else REACTION_S
+        notice_s = {0: REACTION_S, 1: CLOSING_S, 2: TRAVEL_S / 2 + REACTION_S}[door.attributes.get("contacts", 0)]
         for stop in (move for move in door.moves if move.cause == "obstacle"):
             causes = [*_requests(journal, door), *(move.time for move in door.moves if move.cause == "hand")]
             for look in journal.looks:
