@@ -1,4 +1,4 @@
-"""Compares what the devices of two houses did. Pure. Each exception is a sentence in docs/explanation/failover.md."""
+"""Compares what the devices of two houses did. Pure. Each exception is a sentence in docs/explanation/outages.md."""
 
 from __future__ import annotations
 
