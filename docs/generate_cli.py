@@ -9,9 +9,8 @@ import asyncio
 import inspect
 import re
 import sys
-from collections.abc import AsyncIterator, Container, Iterator, Mapping
+from collections.abc import AsyncIterator, Container
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -26,7 +25,6 @@ from kvnode.cli.main import COMMANDS, HOUSE_COMMANDS, SECTIONS, root
 from kvnode.cli.settings import GlobalOptions
 from kvnode.data.system.entry_points import COMMANDS as PLUGINS
 from kvnode.data.system.entry_points import installed
-from kvnode.node.config.load import flag_of, leaves
 
 FRAMEWORK: Final = "agent"
 """The only plug-in command on this page. Agents have reference pages of their own; see docs/make_agents.py."""
@@ -44,14 +42,16 @@ HEAD: Final = """\
 
 `kv` talks to one node, on this machine or another. Agent commands, such as
 `kv onewire`, are on the reference page of [each agent](../agents/index.md). `kv help COMMAND` prints one command with
-all its options and examples. The usage lines here show only the arguments.
+all its options and examples. The usage lines here show only the arguments. A *dot* is the ID of one write, such as
+`attic~5f0c:17`; the [glossary](glossary.md) has the other terms.
 
 """
 
 RULES: Final = """\
 ## Rules for scripts
 
-* An option that has no effect beside the others draws a warning, and the command still runs.
+* If an option does not apply, such as `--initial` in a `kv watch` that runs no command, `kv` prints a warning and
+  goes on.
 * Results go to standard output, errors to standard error, each on one line that starts with `kv:`. Set `KV_DEBUG=1`
   to get a traceback as well.
 * `--timeout` also takes a unit, as in `30s` or `2min`.
@@ -83,8 +83,8 @@ RULES: Final = """\
 4. `127.0.0.1:27590`.
 5. If nothing listens there and `XDG_RUNTIME_DIR` is not set, the house that you have started with `kv up`.
 
-On a [machine with containers](../how-to/containers.md), `kv` uses their node and their keys, unless `KV_COMPOSE_DIR` is
-set and empty.
+On a [machine with containers](../how-to/containers.md), `kv` uses their node and their keys. To turn that off, set
+`KV_COMPOSE_DIR` to an empty text.
 
 With [`KV_SANDBOX`](../agents/index.md#quick-starts), `kv` looks only for a socket in that folder, and refuses a
 `KV_NODE` that is outside it.
@@ -105,15 +105,6 @@ class Row(NamedTuple):
     meaning: str
 
 
-@dataclass
-class Explained:
-    """Links to what has been explained already, so that later commands need not repeat it."""
-
-    options: dict[Row, str] = field(default_factory=dict)
-    commands: dict[tuple[str, tuple[Row, ...]], str] = field(default_factory=dict)
-    """By the help text below the summary, and the options."""
-
-
 def text() -> str:
     """The whole page."""
     return asyncio.run(_page())
@@ -125,39 +116,29 @@ def plugins() -> dict[str, click.Command]:
     return {name: adopted(command) for name, command in found.items()}
 
 
-def sections_of(name: str, shared: Mapping[Row, str]) -> str:
-    """Return the options of ``kv agent run NAME`` and the sections of ``kv NAME``, where those commands exist.
-
-    `shared` has links to the options that another page explains.
-    """
-    return asyncio.run(_agent_sections(name, Explained(dict(shared))))
+def sections_of(name: str) -> str:
+    """Return the options of ``kv agent run NAME`` and the sections of ``kv NAME``, where those commands exist."""
+    return asyncio.run(_agent_sections(name))
 
 
-def options_of(name: str) -> list[Row]:
-    """Return the options of an agent's commands."""
-    explained = Explained()
-    asyncio.run(_agent_sections(name, explained))
-    return list(explained.options)
-
-
-async def _agent_sections(name: str, explained: Explained) -> str:
+async def _agent_sections(name: str) -> str:
     cli, own = root(), plugins().get(name)
     parts: list[str] = []
     async with await cli.make_context("kv", ["--"], obj=GlobalOptions(), resilient_parsing=True) as ctx:
         if name in registry.known():
             async with _running(ctx, name) as run:
-                parts.append(_run_section(run, name, explained))
+                parts.append(_run_section(run, name))
         if own is not None:
             cli.add_command(own)
-            parts += [section async for section in _sections(ctx, name, explained)]
+            parts += [section async for section in _sections(ctx, name)]
     return "".join(parts)
 
 
-def _run_section(ctx: click.Context, kind: str, explained: Explained) -> str:
+def _run_section(ctx: click.Context, kind: str) -> str:
     """Render what ``kv agent run KIND`` adds to the general command."""
     start = f"[`kv agent run {kind} NAME`](../cli.md#kv-agent-run) starts the agent."
     rows = _option_rows(ctx, common=False, only={option.key for option in registry.load(kind).options})
-    return "\n\n".join([start, *_option_blocks(rows, "[above](#commands)", explained)]) + "\n\n"
+    return "\n\n".join([start, *_option_table(rows)]) + "\n\n"
 
 
 @asynccontextmanager
@@ -174,7 +155,7 @@ async def _running(ctx: click.Context, kind: str, verb: str = "run") -> AsyncIte
         yield ctx
 
 
-async def _general(ctx: click.Context, explained: Explained) -> str:
+async def _general(ctx: click.Context) -> str:
     """Render ``kv agent run`` or ``kv agent install``, with the help and the options that all kinds have."""
     kind = next(iter(registry.known()))
     async with _running(ctx.find_root(), kind, str(ctx.info_name)) as run:
@@ -186,7 +167,7 @@ async def _general(ctx: click.Context, explained: Explained) -> str:
         f"    {ctx.command_path} KIND NAME",
         inspect.cleandoc(ctx.command.help or ""),
         details.replace(kind, "KIND"),
-        *_option_blocks(rows, _link(ctx), explained),
+        *_option_table(rows),
         _shell_block(_examples(ctx, "")),
     ]
     return "\n\n".join(blocks) + "\n\n"
@@ -209,16 +190,15 @@ async def _page() -> str:
             parts.append(f"| {title} | {links} |\n")
         parts.append("\n")
         codes = "\n".join(f"| {code.value} | {text} |" for code, text in EXIT_MEANING.items())
-        parts.append(RULES.format(codes=codes, common=table(_option_rows(ctx, common=True))))
-        explained = Explained()
+        parts.append(RULES.format(codes=codes, common=_table(_option_rows(ctx, common=True))))
         for name in chain.from_iterable(groups.values()):
-            async for section in _sections(ctx, name, explained):
+            async for section in _sections(ctx, name):
                 parts.append(section)
     return "".join(parts).rstrip("\n") + "\n"
 
 
 def _groups(built_in: list[str]) -> dict[str, list[str]]:
-    """Group the commands under the titles of ``kv help --all``: the store's first, then the agents' and the house's."""
+    """Group the commands under the titles of ``kv help --all``, with the agents' and the house's last."""
     groups: dict[str, list[str]] = {}
     title = ""
     for name in built_in:
@@ -227,7 +207,7 @@ def _groups(built_in: list[str]) -> dict[str, list[str]]:
     return groups | {"Agents": [FRAMEWORK], "A whole house": list(HOUSE_COMMANDS)}
 
 
-async def _sections(parent: click.Context, name: str, explained: Explained) -> AsyncIterator[str]:
+async def _sections(parent: click.Context, name: str) -> AsyncIterator[str]:
     """The section of a command, then those of its subcommands."""
     group = parent.command
     assert isinstance(group, click.Group)
@@ -235,70 +215,34 @@ async def _sections(parent: click.Context, name: str, explained: Explained) -> A
     assert command is not None
     async with await command.make_context(name, ["--"], parent=parent, resilient_parsing=True) as ctx:
         if parent.info_name == FRAMEWORK and name in ("run", "install"):  # these have a subcommand for each kind
-            yield await _general(ctx, explained)
+            yield await _general(ctx)
             return
-        rows = _option_rows(ctx, common=False)
-        if ctx.command_path == "kv node run":
-            explained.options |= dict.fromkeys(_settings(rows), "[the settings](config.md#settings)")
         if not isinstance(command, click.Group):
-            yield _section(ctx, rows, explained)
+            yield _section(ctx)
             return
         subcommands = ""
         for inner in command.list_commands(ctx):
-            subcommands += "".join([section async for section in _sections(ctx, inner, explained)])
-        yield _section(ctx, rows, explained, subcommands) + subcommands
+            subcommands += "".join([section async for section in _sections(ctx, inner)])
+        yield _section(ctx, subcommands) + subcommands
 
 
-def _settings(rows: list[Row]) -> list[Row]:
-    """Return the options that stand for a node's settings, which config.md explains in full."""
-    flags = {flag_of(key) for key, _schema in leaves()}
-    return [row for row in rows if _flags(row)[0] in flags]
-
-
-def _flags(row: Row) -> list[str]:
-    return re.findall(r"(?<!\S)--[\w-]+", row.names)
-
-
-def _link(ctx: click.Context) -> str:
-    return f"[{ctx.command_path}](#{ctx.command_path.replace(' ', '-')})"
-
-
-def _section(ctx: click.Context, rows: list[Row], explained: Explained, subcommands: str = "") -> str:
+def _section(ctx: click.Context, subcommands: str = "") -> str:
     """Render a command's usage, help, options and examples. `subcommands` is the text that follows it."""
     level = "##" if ctx.parent and ctx.parent.parent is None else "###"
     blocks = [f"{level} {ctx.command_path}"]
     usage = " ".join(piece for piece in ctx.command.collect_usage_pieces(ctx) if piece != "[OPTIONS]")
     if usage not in PLAIN_USAGES:
         blocks.append(f"    {ctx.command_path} {usage}")
-    help_text = inspect.cleandoc(ctx.command.help or "")
-    summary, _, details = help_text.partition("\n\n")
-    first = explained.commands.setdefault((details, tuple(rows)), _link(ctx))
-    if details and first != _link(ctx):
-        blocks.append(f"{summary} For details, see {first}.")
-    else:
-        blocks += [help_text, *_option_blocks(rows, _link(ctx), explained)]
-        if examples := _examples(ctx, subcommands):
-            blocks.append(_shell_block(examples))
+    blocks.append(inspect.cleandoc(ctx.command.help or ""))
+    blocks += _option_table(_option_rows(ctx, common=False))
+    if examples := _examples(ctx, subcommands):
+        blocks.append(_shell_block(examples))
     return "\n\n".join(blocks) + "\n\n"
 
 
-def _option_blocks(rows: list[Row], here: str, explained: Explained) -> Iterator[str]:
-    """Yield the options that are new, and a sentence that links to the others. `here` is a link to this section."""
-    new: list[Row] = []
-    known: dict[str, list[str]] = {}
-    for row in rows:
-        first = explained.options.setdefault(row, here)
-        if first == here:
-            new.append(row)
-        else:
-            known.setdefault(first, []).append(f"`{' / '.join(_flags(row))}`")
-    if len(new) == 1:
-        yield f"Option `{new[0].names}`: {new[0].meaning}"
-    elif new:
-        yield table(new)
-    if known:
-        links = [f"{', '.join(names)} (see {first})" for first, names in known.items()]
-        yield f"It {'also takes' if new else 'takes'} {', '.join(links)}."
+def _option_table(rows: list[Row]) -> list[str]:
+    """Return the table of options as a list of blocks, which is empty if there are no options."""
+    return [_table(rows)] if rows else []
 
 
 def _examples(ctx: click.Context, subcommands: str) -> list[str]:
@@ -373,11 +317,17 @@ def _option_rows(ctx: click.Context, *, common: bool, only: Container[str] | Non
         if isinstance(param, click.Option) and is_common == common and not _is_elsewhere(param):
             record = param.get_help_record(ctx)
             if record is not None:
-                rows.append(Row(record[0], record[1].replace("  [", " [")))
+                rows.append(Row(record[0], _with_plain_ranges(record[1].replace("  [", " ["))))
     return rows
 
 
-def table(rows: list[Row]) -> str:
+def _with_plain_ranges(meaning: str) -> str:
+    """Put click's ranges into words: ``1<=x<=366`` becomes "1 to 366"."""
+    meaning = re.sub(r"([\d.]+)<=x<=(?=\d)", r"\1 to ", meaning)
+    return meaning.replace("x>=", "at least ").replace("x>0", "above 0")
+
+
+def _table(rows: list[Row]) -> str:
     """Render options as a table."""
     lines = ["| option | meaning |", "|---|---|"]
     for row in rows:

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections import Counter
 from collections.abc import Iterator
-from functools import cache
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from generate_cli import Row, options_of, sections_of, table
+from generate_cli import sections_of
 
-from kvagents.framework.planning.dependencies import declared_dependencies
+from kvagents.framework.planning.dependencies import SHARED_SCHEMA, dependencies_of
 from kvnode.data.schemas import read_schema
 
 DOCS = Path(__file__).parent
@@ -26,11 +25,12 @@ DURATIONS = (
     "A duration is a number of seconds, or a text such as `500ms`, `30s`, `5 min`, `2h` or `7d`. "
     "Every attribute and option that takes a length of time accepts both forms."
 )
-SHARED_FROM_PAGES = 3
-SHARED_FROM_WORDS = 8
-"""An option moves to the index if that many pages have it, and its meaning is long enough to be worth a link."""
-ATTRIBUTES_AS_IN = {"wago": "gpio"}
-"""Agents that have many attributes in common with another one."""
+CONDITIONS = (
+    '"Applies only with `src`" means that the entry must have `src`, or inherit it from an entry above. '
+    '"In an entry that itself has `host`" means that an inherited `host` does not count. '
+    "You can also set an attribute further up, as long as one of the entries that inherit it meets the condition. "
+    "An attribute that applies nowhere gets a [warning](../../agents/index.md#warnings)."
+)
 
 
 def names() -> list[str]:
@@ -39,30 +39,19 @@ def names() -> list[str]:
 
 
 def text(name: str) -> str:
-    """Return the reference page of an agent. The page ``index`` has the attributes and options that agents share."""
+    """Return the reference page of an agent. The page ``index`` has the attributes that agents share."""
     if name == "index":
         title = "Attributes that agents share"
-        parts = ["Each agent's reference page says which of these it takes.", *_tables(read_schema("agent-binding"))]
-        parts += _dependencies("agent-binding")
-        parts += ["## Durations", DURATIONS, "## Shared options", table(_shared_options())]
+        parts = ["Each agent's reference page says which of these it takes.", *_tables(SHARED_SCHEMA)]
+        parts += ["## Conditions", CONDITIONS, "## Durations", DURATIONS]
     else:
         title = name
         parts = [f"The [guide](../../agents/{name}.md) explains this agent and has a quick start."]
-        tables: list[str] = []
-        for schema in schemas_of(name):
-            tables += [*_titled_tables(name, schema), *_dependencies(schema)]
+        tables = [table for schema in schemas_of(name) for table in _titled_tables(name, schema)]
         if tables:
             parts += ["## Attributes", *tables]
-        shared = dict.fromkeys(_shared_options(), "[shared options](index.md#shared-options)")
-        parts += ["## Commands", re.sub(r"(?m)^## ", "### ", sections_of(name, shared)).rstrip("\n")]
+        parts += ["## Commands", re.sub(r"(?m)^## ", "### ", sections_of(name)).rstrip("\n")]
     return "\n\n".join([f"# {title}", NOTICE, *parts]) + "\n"
-
-
-@cache
-def _shared_options() -> list[Row]:
-    pages = Counter(row for name in names() for row in options_of(name))
-    frequent = [row for row, count in pages.items() if count >= SHARED_FROM_PAGES]
-    return sorted(row for row in frequent if len(row.meaning.split()) >= SHARED_FROM_WORDS)
 
 
 def schemas_of(name: str) -> list[str]:
@@ -72,41 +61,45 @@ def schemas_of(name: str) -> list[str]:
 
 
 def _titled_tables(name: str, schema_name: str) -> Iterator[str]:
-    schema = read_schema(schema_name)
     if schema_name != f"agent-{name}":
-        yield f"### {schema['title']}"
-    if name not in ATTRIBUTES_AS_IN:
-        yield from _tables(schema)
-        return
-    other = ATTRIBUTES_AS_IN[name]
-    ours = schema["properties"]
-    theirs = read_schema(f"agent-{other}")["properties"]
-    same = [key for key, attribute in ours.items() if attribute == theirs.get(key) and not _is_shared(attribute)]
-    own = {key: attribute for key, attribute in ours.items() if key not in same}
-    yield from _tables(schema | {"properties": own})
-    yield f"It also takes these [attributes of {other}]({other}.md#attributes): {_listed(same)}."
+        yield f"### {read_schema(schema_name)['title']}"
+    yield from _tables(schema_name)
 
 
-def _dependencies(schema_name: str) -> Iterator[str]:
-    """A table of the attributes that depend on others."""
-    dependencies = [dependency for dependency in declared_dependencies(schema_name) if dependency.when_idle]
-    rows = [f"| {_listed(list(dependency.attributes))} | {dependency.when_idle} |" for dependency in dependencies]
-    if rows:
-        yield "\n".join(["| attributes | have [no effect](../../agents/index.md#warnings) |", "|---|---|", *rows])
-
-
-def _tables(schema: dict[str, Any]) -> Iterator[str]:
+def _tables(schema_name: str) -> Iterator[str]:
     """A table of the schema's own attributes, one for each kind of entry it defines, and the names of shared ones."""
+    schema = read_schema(schema_name)
     definitions = schema.get("$defs", {})
+    conditions = {key: _conditions(schema_name, key) for key in schema.get("properties", {})}
     parts = [schema, *(part for part in definitions.values() if "title" in part)]
     for part in parts:
-        rows = list(_rows(part.get("properties", {}), definitions))
+        rows = list(_rows(part.get("properties", {}), definitions, conditions if part is schema else {}))
         if rows:
             title = [] if part is schema else [f"**{part['title']}**\n"]
             yield "\n".join([*title, "| attribute | meaning | expects | default |", "|---|---|---|---|", *rows])
     shared = [name for part in parts for name, found in part.get("properties", {}).items() if _is_shared(found)]
     if shared:
         yield _shared_sentence(list(dict.fromkeys(shared)), schema.get("properties", {}))
+    differing = [key for key in conditions if key in shared and conditions[key] != _conditions(SHARED_SCHEMA, key)]
+    if differing:
+        yield "In this agent, these shared attributes have other [conditions](index.md#conditions):"
+        rows = [f"| `{key}` | {conditions[key] or 'Always applies.'} |" for key in differing]
+        yield "\n".join(["| attribute | condition |", "|---|---|", *rows])
+
+
+def _conditions(schema_name: str, key: str) -> str:
+    """Say where an attribute applies, in the words of the agents' warnings. The text is empty if it always applies."""
+    dependencies = dependencies_of(schema_name, key)
+    excluded = [term for dependency in dependencies for term in dependency.excluded]
+    sentences: list[str] = []
+    for dependency in dependencies:
+        if not dependency.excluded:
+            beside = [term for term in dependency.beside if term not in excluded]
+            sentence = replace(dependency, beside=beside).describe("`")
+            sentences.append(sentence.replace("applies only with", "it also needs") if sentences else sentence)
+    if excluded:
+        sentences.append(replace(dependencies[0], excluded=excluded).describe("`"))
+    return " ".join(f"{sentence[0].upper()}{sentence[1:]}." for sentence in sentences)
 
 
 def _shared_sentence(taken: list[str], own: dict[str, Any]) -> str:
@@ -127,7 +120,9 @@ def _is_shared(found: dict[str, Any]) -> bool:
     return str(found.get("$ref", "")).startswith(SHARED)
 
 
-def _rows(properties: dict[str, Any], definitions: dict[str, Any], above: str = "") -> Iterator[str]:
+def _rows(
+    properties: dict[str, Any], definitions: dict[str, Any], conditions: dict[str, str], above: str = ""
+) -> Iterator[str]:
     for name, found in properties.items():
         if _is_shared(found):
             continue
@@ -138,10 +133,11 @@ def _rows(properties: dict[str, Any], definitions: dict[str, Any], above: str = 
             expected = "a [duration](index.md#durations)"
         elif "x-duration" in found:
             expected = expected.replace("seconds", "[seconds](index.md#durations)")
-        cells = (f"`{above}{name}`", found["description"], expected, default)
+        meaning = f"{found['description']} {conditions.get(name, '')}".rstrip()
+        cells = (f"`{above}{name}`", meaning, expected, default)
         yield f"| {' | '.join(cell.replace('|', chr(92) + '|') for cell in cells)} |"
         inner = found.get("items", found)
-        yield from _rows(inner.get("properties", {}), definitions, f"{above}{name}{'[]' * (inner is not found)}.")
+        yield from _rows(inner.get("properties", {}), definitions, {}, f"{above}{name}{'[]' * (inner is not found)}.")
 
 
 def main() -> None:

@@ -64,8 +64,9 @@ async def apply(
     """Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
 
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
-    the files, as on the page, are kept. If an attribute was changed in both places, nothing is applied. The same goes
-    for a host's folder that has missed what was applied elsewhere; kv export brings it up to date.
+    the files, as on the page, are kept. If an attribute was changed in both places, nothing is applied. Nor is anything
+    applied if DIR is the folder that a host runs from, and lacks changes that were applied from another folder. Run kv
+    export first, to bring it up to date.
     """
     from kvhouse.host import agreeing
     from kvhouse.planning import applying

@@ -49,9 +49,9 @@ async def backup(
 ) -> None:
     """Write a backup of this whole host to FILE, or with - to standard output, while it runs.
 
-    It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read it;
-    keep it as safe as the keys themselves. If it is lost, run kv cluster secure --renew. The owner's login link is not
-    in it.
+    It holds the node's store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can
+    read it; keep it as safe as the keys themselves. If it is lost, run kv cluster secure --renew. The owner's login
+    link is not in it.
     """
     from kvhouse.upkeep import archive
     from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
@@ -150,9 +150,9 @@ async def restore(
 ) -> None:
     """Restore a host from FILE, a backup of kv backup, or with - from standard input.
 
-    The host must not have a store. The whole file is checked first, and no existing file is overwritten. The command
-    then names the logins and pairings that are back, and prints a new login link for the owner and the commands that
-    start the host as it was. On a machine with containers, it starts them itself.
+    The host must not have a node's store yet. The whole file is checked first, and no existing file is overwritten. The
+    command then names the logins and pairings that are back, and prints a new login link for the owner and the commands
+    that start the host as it was. On a machine with containers, it starts them itself.
     """
     from kvnode.cli.trust.owner_link import link_file
 

@@ -52,10 +52,11 @@ async def _report(console: Console) -> None:
 async def _hand_over(
     console: Console, subject: str, folder: FilePath, leave_automations: bool, yes: bool, force: bool = False
 ) -> None:
-    """Let a rule, a device or an agent's entry work as it would without a trial. A rule takes its devices along.
+    """Let a rule, a device or an agent's entry work as it would without a trial.
 
-    It first shows the rule's verdict. For an imported rule, it offers to turn off the automation in Home Assistant,
-    with the token of the hass agent or of the house in DIR.
+    Handing over a rule also hands over its devices. The command first shows what kv trial report says about the rule.
+    For an imported rule, it offers to turn off the automation in Home Assistant, with the token of the hass agent or of
+    the house in DIR.
     """
     from kvhouse.trial.handing import RunningTrial
     from kvnode.cli.halfway import halfway
@@ -76,7 +77,10 @@ async def _hand_over(
 @_leave_option
 @yes_option
 async def _take_back(console: Console, subject: str, folder: FilePath, leave_automations: bool, yes: bool) -> None:
-    """Undo a hand-over, and turn on the automation that it has turned off. A device takes its rules along."""
+    """Undo a hand-over, and turn on the automation that it has turned off.
+
+    Taking back a device also takes back its rules.
+    """
     from kvhouse.trial.handing import RunningTrial
 
     async with console.session() as link:

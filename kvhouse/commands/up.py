@@ -32,7 +32,7 @@ from kvnode.cli.errors import usage
 @click.option("--host", metavar="NAME", help="The host to run (default: the sole one, or this machine's name).")
 @click.option("--invitation", type=FOLDER, metavar="FILE", help="Join with this file from kv cluster invite.")
 @click.option("--free-ports", is_flag=True, help="Listen on free ports of 127.0.0.1.")
-@click.option("--compact", is_flag=True, help="Save memory: run all that touches no hardware in one process.")
+@click.option("--compact", is_flag=True, help="Save memory: programs that use no hardware share one process.")
 @click.option("--simulate", is_flag=True, help="Run all agents in a scratch folder, with stand-ins for their devices.")
 @click.option("--install", is_flag=True, help="Install systemd services instead, and remove those no longer wanted.")
 @click.option("--user/--system", "user", default=None, help="Use user services, or system services (default for root).")

@@ -148,8 +148,9 @@ class Client:
     async def get(self, path: AnyPath, default: Any = OMITTED, *, type: Any = None) -> Reading:
         """Read the entry at `path`. Raises NotFound if it has no value.
 
-        With a `default`, that is the reading's value instead, and as an `expect` the reading stands for "no value".
-        A stored value is converted to `type`, as in :meth:`mirror`. Raises Refused (``bad_value``) if it does not fit.
+        With a `default`, it returns a reading with that value instead. Passed as `expect`, such a reading means "only
+        if there is still no value". A stored value is converted to `type`, as in :meth:`mirror`. Raises Refused
+        (``bad_value``) if it does not fit.
         """
         key = key_of(path)
         answer = await self._session.call(p.Get(self._session.next_id(), key), READ_TIMEOUT_S, read=True)
@@ -224,8 +225,8 @@ class Client:
         A reader that falls too far behind gets a :class:`Gap`. With `latest`, it gets only the newest value of each
         path instead. After a reconnect, the node has `wait_s` seconds to catch up with what the watch has already seen;
         otherwise there is a Gap. The watch then reports only new writes, until the node has caught up or no member has
-        the missing changes. Paths that are lost then read as deleted, unless `unknown_as_deleted` is False. If it is
-        True, the watch follows a node that is behind right after the Gap.
+        the missing changes. Paths that are lost then read as deleted, unless `unknown_as_deleted` is False. If you pass
+        True, the watch does not wait after the Gap, and at once reports what the node has.
         """
         from .guarded_watch import GuardedWatch
 
@@ -333,8 +334,8 @@ class Client:
         `idempotent` lets the client resend the write after a broken connection. `expect` alone does not make that safe:
         the next node may not know of the first attempt, and then both are kept.
 
-        To switch a device, use :meth:`command`. Writing its reading logs a warning, and its agent puts the true one
-        back, unless the write is `raw`.
+        To switch a device, use :meth:`command`. If you write a device's reading with `set`, a warning is logged, and
+        its agent writes the true reading again. `raw` prevents both.
 
         Raises CasFailed, Refused, Unavailable, or AckTimeout (the value was written).
         """
@@ -488,9 +489,9 @@ class Client:
     ) -> AbstractAsyncContextManager[Lock]:
         """Hold a :class:`Lock` for an ``async with`` block. It is exclusive among the clients of one node.
 
-        Clients of different nodes can both get it. When their claims meet, the one with the lower token loses: its
-        block is cancelled, and raises LockLost. The same happens if the lock cannot be renewed. A dead holder's lock
-        ends after `ttl` seconds. Raises Refused (``contended``) if it is still held after `wait` seconds.
+        Clients of different nodes can both get it. When those nodes hear from each other, the client with the lower
+        token loses: its block is cancelled, and raises LockLost. The same happens if the lock cannot be renewed. A dead
+        holder's lock ends after `ttl` seconds. Raises Refused (``contended``) if it is still held after `wait` seconds.
         """
         from .locks import locked
 
@@ -512,7 +513,7 @@ class Client:
         state `file`, on any node. A change counts as handled when you ask for the next item, or leave the block without
         an exception; otherwise the next run reports its path again. Raises Refused (``bad_state``).
 
-        The watch never goes back. A node that lacks what it has seen gets `wait_s` seconds to catch up; then the watch
+        If the node lacks changes that an earlier run has reported, it gets `wait_s` seconds to catch up; then the watch
         raises Unavailable (``behind``). With `allow_older`, it yields a :class:`Gap` and follows that node instead.
         """
         from .guarded_watch import GuardedWatch
@@ -609,7 +610,7 @@ class Client:
             return await holding.release(self, path_of(path), timeout, author or self._author)
 
     async def holds(self, path: AnyPath = ROOT) -> list[Hold]:
-        """List the safety holds, hand holds and manual modes at and below `path`."""
+        """List the holds of safety rules and of people, and manual modes, at and below `path`."""
         from . import holds as holding
 
         with time_limit(READ_TIMEOUT_S):

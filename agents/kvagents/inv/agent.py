@@ -242,7 +242,7 @@ class Inv(AgentKind[Spec | Person]):
             return
         view = _View()
         if "pidfile" in link.machine.options and "dnsmasq" not in link.machine.options:
-            log.warning("--pidfile has no effect without --dnsmasq")
+            log.warning("--pidfile applies only with --dnsmasq")
         feeds = spec.feeds_dnsmasq and "dnsmasq" in link.machine.options
         link.begin(path / (part,) for part in ("check", "seen", *(("dnsmasq", "reload") if feeds else ())))
         unsubscribe = link.subscribe(INV, view.hear, below=True)

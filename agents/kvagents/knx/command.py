@@ -21,8 +21,8 @@ from kvagents.framework.cli.console import (
     PathParam,
     Unreachable,
     ValueParam,
+    applies_only,
     failures_as,
-    no_effect,
     parameters,
     usage_errors,
     warn,
@@ -212,7 +212,7 @@ def _project_password(file: str, password_file: str | None) -> str | None:
     if password_file is None:
         return None
     if not is_zipfile(file):
-        no_effect("--password-file", when="unless the file is an ETS project")
+        applies_only("--password-file", when="to an ETS project")
     return decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
 
 

@@ -131,7 +131,7 @@ async def _test(console: Console, channel: str) -> None:
 @click.argument("channel")
 @click.argument("time")
 async def _alive(console: Console, channel: str, time: str) -> None:
-    """Have CHANNEL send a sign of life every day at TIME, so that its absence shows a dead house."""
+    """Have CHANNEL send a sign of life every day at TIME, so that you notice if the house goes silent."""
     from kvagents.notify.config import read_alive
 
     value = time.lower() != "off" and time

@@ -13,7 +13,17 @@ _WARNED: Final = "kvnode.idle_options"
 
 
 def no_effect(*flags: str, when: str) -> None:
-    """Warn once of each of these options that is on the current command line. `when` completes the sentence."""
+    """Warn that these options have no effect. `when` completes the sentence, as in "on a serial line"."""
+    _warn(flags, f"has no effect {when}")
+
+
+def applies_only(*flags: str, when: str) -> None:
+    """Warn that these options lack something. `when` completes the sentence, as in "with a COMMAND"."""
+    _warn(flags, f"applies only {when}")
+
+
+def _warn(flags: tuple[str, ...], problem: str) -> None:
+    """Warn once of each of these options that is on the current command line."""
     ctx = click.get_current_context(silent=True)
     if ctx is None:
         return
@@ -21,13 +31,13 @@ def no_effect(*flags: str, when: str) -> None:
     for flag in flags:
         if is_given(flag) and flag not in warned:
             warned.add(flag)
-            complain(f"warning: {flag} has no effect {when}")
+            complain(f"warning: {flag} {problem}")
 
 
 def only_with(needed: str, *flags: str) -> None:
     """Warn of these options unless the option `needed` is given too."""
     if not is_given(needed):
-        no_effect(*flags, when=f"without {needed}")
+        applies_only(*flags, when=f"with {needed}")
 
 
 def overridden_by(winner: str, *flags: str) -> None:

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 async def add(console: Console, path: Path, amount: float, counter: bool, ack: str) -> None:
     """Add N to the number at PATH, and print the sum. A missing value counts as 0.
 
-    Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict. In a
-    counter they all count, even across a cut. A lease keeps its remaining time.
+    Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict. Use
+    --counter to have them all count, even those made during a network cut. A lease keeps its remaining time.
     """
     from kvnode.client.counters import increment
     from kvnode.client.rows import written_row

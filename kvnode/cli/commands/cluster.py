@@ -235,8 +235,8 @@ async def admit(console: Console, name: str, user: bool) -> None:
 async def remove(console: Console, name: str, stolen: bool) -> None:
     """Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
 
-    The host keeps its copy of the data, and stands down when it next reaches another host. It is also retired, as by
-    kv node retire, and its errors and the users of the agents installed on it are removed.
+    The host keeps its copy of the data, and learns of its removal when it next reaches another host. It is also
+    retired, as by kv node retire, and its errors and the users of the agents installed on it are removed.
 
     --stolen lists the secrets that a thief may have learned from it, and how to replace them.
     """

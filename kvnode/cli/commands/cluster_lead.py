@@ -22,12 +22,13 @@ MOVE_S: Final = 20.0
 
 @command("lead", examples=("kv cluster lead cellar", "kv cluster lead cellar --for 1d"))
 @click.argument("name", metavar="HOST")
-@click.option("--for", "length_s", type=DURATION, default="1h", metavar="TIME", help="How long it counts (default 1h).")
+@click.option("--for", "length_s", type=DURATION, default="1h", metavar="TIME", help="How long it leads (default 1h).")
 async def lead(console: Console, name: str, length_s: float) -> None:
     """Move the roaming agents and the house's address to HOST, and wait until they are there.
 
-    For a while, HOST then counts before a host with lead: prefer. If it fails or falls ill, another host still takes
-    over. Afterwards, the lead stays where it is, unless the house prefers another host.
+    For the time of --for, HOST keeps the lead even if another host has lead: prefer. If HOST fails or becomes
+    unhealthy, another host still takes over. Afterwards, the lead stays where it is, unless the house prefers another
+    host.
     """
     async with console.session() as link:
         with link.limit():

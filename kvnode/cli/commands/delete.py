@@ -40,7 +40,7 @@ async def delete(console: Console, path: Path, ack: str, expect: tuple[Dot, ...]
     """Delete the value at PATH.
 
     A concurrent write on another node is kept, and shown as a conflict. If there is no value, the exit code is 1.
-    Rules that would lose a helper or a device are named first, and at a terminal you are then asked.
+    If rules use the helper or device at PATH, the command names them first, and at a terminal asks for confirmation.
 
     --recursive also deletes everything below PATH, in atomic batches of up to 5000 values. Values written in the
     meantime may remain. It asks for confirmation unless --yes is given. Deleting the root keeps the system tree below

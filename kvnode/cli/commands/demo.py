@@ -17,7 +17,7 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.arguments.durations import Seconds
-from kvnode.cli.arguments.idle_options import no_effect
+from kvnode.cli.arguments.idle_options import applies_only
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError
@@ -60,7 +60,7 @@ async def demo(
     if agent is None and not cluster and any(entry.name == DEFAULT for entry in installed(DEMOS)):
         agent = DEFAULT
     if agent is not None:
-        no_effect("--simulated", when="without --cluster")
+        applies_only("--simulated", when="with --cluster")
 
     async def run() -> None:
         with tempfile.TemporaryDirectory(prefix="kvnode-demo-") as folder:

@@ -1,4 +1,4 @@
-"""``kv dump``: all values in canonical form, so that equal stores print equal bytes.
+"""``kv dump``: all values in canonical form, so that equal trees print equal bytes.
 
 One line per path that has a value, in path order::
 
@@ -96,7 +96,7 @@ def _ranges(bounds: tuple[int, ...]) -> list[list[int]]:
         "kv dump > backup.jsonl",
         "kv dump home --format jsonl",
         "kv dump --no-secrets > to-share.jsonl",
-        "kv dump --known --records > store.jsonl",
+        "kv dump --known --records > records.jsonl",
     ),
 )
 @below_argument
@@ -104,7 +104,7 @@ def _ranges(bounds: tuple[int, ...]) -> list[list[int]]:
 @click.option("--records", is_flag=True, help="Add the stored records, for kv load --versions.")
 @click.option("--no-secrets", is_flag=True, help="Leave out the entries that hold keys, passwords or tokens.")
 async def dump(console: Console, path: Path, with_known: bool, records: bool, no_secrets: bool) -> None:
-    """Print the values at and below PATH (default: all) in canonical form: equal stores print equal bytes.
+    """Print the values at and below PATH (default: all) in canonical form: equal trees print equal bytes.
 
     Each line is one path with its versions, in JSON. --known starts with a line of all changes that the node knows.
     --records adds the stored records, including deletes, for kv load --versions.

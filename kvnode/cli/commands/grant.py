@@ -39,12 +39,13 @@ _MODE = click.Choice(["read", "write", "as"])
 async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...], left_out: tuple[str, ...]) -> None:
     """Let the user or group NAME read or write the paths that match PATTERN.
 
-    A grant on a device lets a person switch it. An exception covers all below its path, with the commands and the past
-    of the devices there. Write access does not include read access. A wildcard does not match the system tree below @;
-    name it explicitly, as in @.errors.#.
+    A grant on a device lets a person switch it. --except excludes its path and everything below it, including the
+    commands and the history of the devices there. Write access does not include read access. A wildcard does not match
+    the system tree below @; name it explicitly, as in @.errors.#.
 
-    Rights add up, so an exception takes nothing from another grant. A warning names each person who still gets past it,
-    and the command that ends that. Another names each scene, helper or group that is refused because of what it sets.
+    Rights add up, so --except does not take away what another grant allows. If a person still has access that way, a
+    warning names them, and the command that removes it. Another warning names each scene, helper or group that NAME
+    cannot use, because it sets something that NAME may not write.
 
     The mode "as" takes users or groups instead of patterns. NAME, typically a gateway, can then log in as any of them
     without their password, and has all their rights in that session.

@@ -54,7 +54,7 @@ async def release(console: Console, path: Path, safety: bool) -> None:
     """Give PATH back to the rules, after kv hold, kv set or a wall switch.
 
     It also ends the manual mode of a controller; name the path that kv holds shows. --safety deletes the safety holds
-    of a rule that is gone. One that still runs places its hold again.
+    of a rule that is gone. A rule that still runs places its hold again.
     """
     async with console.session() as link:
         result = await link.client.release(path, safety=safety, timeout=link.timeout_s)
@@ -64,7 +64,7 @@ async def release(console: Console, path: Path, safety: bool) -> None:
 @command("holds", examples=("kv holds", "kv holds home.garden --format json"))
 @click.argument("path", type=PATH, default=":")
 async def holds(console: Console, path: Path) -> None:
-    """List the safety holds, the hand holds and the manual modes of controllers, at and below PATH."""
+    """List what is held at and below PATH: by safety rules, by people, and by controllers in manual mode."""
     async with console.client() as client:
         found = await client.holds(path)
     if not found:

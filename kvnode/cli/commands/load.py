@@ -57,7 +57,7 @@ class Counts:
     examples=(
         "kv load backup.jsonl",
         "kv dump --node a:27590 | kv load - --node b:27590",
-        "kv load store.jsonl --versions",
+        "kv load records.jsonl --versions",
     ),
 )
 @click.argument("file", metavar="FILE", type=click.Path(allow_dash=True))

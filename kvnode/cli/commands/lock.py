@@ -28,8 +28,8 @@ _SIGNALLED: Final = 128
 async def lock(console: Console, path: Path, program: tuple[str, ...], ttl: float, no_wait: bool) -> int:
     """Wait for the lock at PATH, run COMMAND, and exit with its code.
 
-    The lock is exclusive among the clients of one node. Clients of different nodes can both get it; when their claims
-    meet, the one with the lower token loses it. COMMAND gets its fencing token in KV_LOCK_TOKEN.
+    The lock is exclusive among the clients of one node. Clients of different nodes can both get it; when those nodes
+    hear from each other, the client with the lower token loses it. COMMAND gets its fencing token in KV_LOCK_TOKEN.
 
     All processes that COMMAND starts end with it. If the lock is lost, or kv is suspended for too long to renew it,
     they are stopped, and the exit code is 4. The code is also 4 if the lock is still held after --timeout. Without that

@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 async def may(console: Console, name: str, mode: str, path: Path) -> int:
     """Check whether the user NAME may read or write PATH, and show the rule that allows it.
 
-    To write a device or a group means to switch it. If the answer is no, any other way to it is named, such as a scene
-    or Apple Home, with the command that ends it.
+    To write a device or a group means to switch it. If the answer is no, but the user could still switch it indirectly,
+    as through a scene or Apple Home, the command says so, and how to prevent that.
 
     The exit code is 1 if access is denied.
     """

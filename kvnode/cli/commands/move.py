@@ -36,8 +36,8 @@ MAX_MIB: Final = 2
 
     The move is one atomic batch of up to {MAX_VALUES} values and {MAX_MIB} MiB. Nothing is moved if a destination
     has a value, or if a source has a conflict or changes meanwhile. Leases keep their remaining time. History stays
-    at the old paths, and references to them are not updated: the rules that would lose something are named first.
-    kv rename takes them along.""",
+    at the old paths, and references to them are not updated: the command first names the rules that use the old
+    paths. To update those too, use kv rename instead.""",
     examples=("kv move home.attic home.studio", "kv move home.draft home.plan --force"),
 )
 @click.argument("source", type=PATH)

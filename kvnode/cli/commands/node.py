@@ -95,7 +95,7 @@ def _limit_options(callback: Callable[..., Any]) -> Callable[..., Any]:
 @click.option("--metered", is_flag=True, default=None, help="Keep idle links quiet; a lost one is noticed later.")
 @click.option("--advertise", multiple=True, metavar="HOST:PORT", help="Announce this address (default: detected).")
 @click.option("--discover/--no-discover", default=None, help="Also connect to nodes that others announce (default).")
-@click.option("--mdns/--no-mdns", default=None, help="Announce the node always, or never use mDNS.")
+@click.option("--mdns/--no-mdns", default=None, help="Always announce the node by mDNS, or never use mDNS.")
 @click.option(
     "--config",
     type=click.Path(dir_okay=False, path_type=FilePath),
@@ -115,7 +115,7 @@ def _limit_options(callback: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--compress",
     type=click.Choice(["auto", "always", "never"]),
-    help="Has no effect; accepted for older configurations.",
+    help="Obsolete; accepted and ignored.",
 )
 @click.option("--cluster", metavar="NAME", help="Nodes connect only within their cluster (default kvnode).")
 @click.option("--backend", type=click.Choice(["asyncio", "trio"]), help="Event loop (default asyncio).")

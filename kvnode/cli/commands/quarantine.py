@@ -30,8 +30,9 @@ quarantine: Final = KvGroup(
     },
     help="""Show and restore values that a node dropped.
 
-    A node drops a value without a write if its peers know that it was replaced or deleted, or after damage. It keeps
-    these values here. Each node has its own quarantine.""",
+    Sometimes a node removes a value although no write replaces it: after damage to its store, or because its peers
+    show that the value was replaced or deleted earlier. It keeps a copy of such values in its quarantine. Each node
+    has its own.""",
     examples=("kv quarantine list", "kv quarantine restore 3"),
 )
 

@@ -58,7 +58,8 @@ async def add(
     An operator has full access, but cannot admit others. --agent grants the rights that an agent needs to read its
     configuration and report its status. Use kv grant for the other paths that it reads and writes.
 
-    A child stays a child, and a guest keeps their rooms and end, unless you give --operator, or --group family alone.
+    A child or a guest of kv web invite keeps their restrictions. To lift those, give --operator, or --group family as
+    the only group.
 
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """

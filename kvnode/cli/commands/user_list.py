@@ -25,7 +25,8 @@ async def list_(console: Console) -> None:
     Each login has the day of its last use, in UTC. The other ways are the logins of a broker's password file, Apple
     Home's pairings, Home Assistant, and the channels that can answer a question.
 
-    Last come the scenes, helpers and groups that a person appears to have but cannot use, each with a remedy.
+    The list ends with the scenes, helpers and groups that a person has been granted but still cannot use, each with a
+    remedy.
 
     --format json adds the rights of agents.
     """

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvnode.cli.arguments.hints import nothing_below, warn_if_outside
-from kvnode.cli.arguments.idle_options import no_effect, overridden_by
+from kvnode.cli.arguments.idle_options import applies_only, overridden_by
 from kvnode.cli.arguments.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
@@ -60,7 +60,7 @@ _COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted",
 @click.option("--initial", is_flag=True, help="Also run COMMAND for the values that exist at the start.")
 @click.option("--state", metavar="FILE", help="Start with only what has changed since the last run with this file.")
 @click.option(
-    "--allow-older", is_flag=True, help="Follow a node that lacks what was seen; missing paths read as deleted."
+    "--allow-older", is_flag=True, help="Do not wait for a node that is behind; what it lacks counts as deleted."
 )
 @template_option
 async def watch(
@@ -89,9 +89,10 @@ async def watch(
     and KV_PATH, KV_VALUE and KV_EVENT (set, delete or stale) in its environment. If it fails, the watch reports that
     and continues.
 
-    With --state, the watch resumes on any node: it reports the net change of each path, including deletes, at least
-    once. A change for which COMMAND has failed is reported again by the next run. It never goes back: a node that
-    lacks what it has seen gets --timeout (default here: 10 s) to catch up, and then the exit code is 3.
+    With --state, the watch continues where its last run stopped, on any node. It reports the latest state of each path
+    that has changed or was deleted since then, at least once. A change for which COMMAND has failed is reported again
+    by the next run. If the node lacks changes that an earlier run has reported, the watch waits for it to catch up.
+    After --timeout (default here: 10 s), it gives up with exit code 3.
     """
     from kvnode.client import Gap, SavedWatch
     from kvnode.client.streams import RESUME_WAIT_S
@@ -99,7 +100,7 @@ async def watch(
     warn_if_outside(path, pattern)
     overridden_by("--snapshot", "--count")
     if not program:
-        no_effect("--initial", when="without a COMMAND")
+        applies_only("--initial", when="with a COMMAND")
     if program and program != click.get_current_context().meta[AFTER_DASHES]:
         raise usage(f"unexpected argument {program[0]!r}; to run a command, write kv watch PATH -- COMMAND")
     if program and template is not None:

@@ -63,9 +63,9 @@ async def why(console: Console, path: Path, at: str | None) -> None:
 
     The first line is the answer. Times are in the house's zone, and the path of a device stands for its main part.
 
-    "after" lists the changes to this path that the writer knew of, by node and number, until all members have them.
-    Replaced versions are shown if the node kept them (see kv history). If there are concurrent versions, the policy
-    says which one is read. Deletes are explained too, as long as they are remembered.
+    "after" lists the earlier changes to this path that the writer had seen, by node and number. It is left out once
+    all members have them. Replaced versions are shown if the node kept them (see kv history). If there are concurrent
+    versions, the policy says which one is read. Deletes are explained too, as long as they are remembered.
 
     For a device's value, the answer is the cause that its agent has recorded, such as a command, a hold or a fail-safe
     value. A rule, a controller or a calendar adds its reason. The value's quality and last command follow.

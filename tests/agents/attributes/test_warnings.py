@@ -42,12 +42,12 @@ def warnings_of(agents):
 @pytest.mark.parametrize(
     ("agents", "expected"),
     [
-        (GPIO + "{line: 1, mode: write, src: a.b, renew_within: 5}", "renew_within: has no effect without fail_safe"),
-        (GPIO + "{line: 1, mode: count, dest: a.b, rate_scale: 5}", "rate_scale: has no effect without rate"),
-        (GPIO + "{line: 1, mode: write, src: a.b, t_on: 5}", "t_on: has no effect without mode: oneshot or pulse"),
-        (GPIO + "{line: 1, dest: a.b, fail_safe: false}", "fail_safe: has no effect without src"),
-        (GPIO + "{dest: a.b}", "dest: has no effect without line"),
-        ("mqtt.house.a: {adopt_device: a, dest: a.b, fail_safe: false}", "no effect beside adopt or adopt_device"),
+        (GPIO + "{line: 1, mode: write, src: a.b, renew_within: 5}", "renew_within: applies only with fail_safe"),
+        (GPIO + "{line: 1, mode: count, dest: a.b, rate_scale: 5}", "rate_scale: applies only with rate"),
+        (GPIO + "{line: 1, mode: write, src: a.b, t_on: 5}", "t_on: applies only with mode: oneshot or mode: pulse"),
+        (GPIO + "{line: 1, dest: a.b, fail_safe: false}", "fail_safe: applies only with src"),
+        (GPIO + "{dest: a.b}", "dest: applies only with line"),
+        ("mqtt.house.a: {adopt_device: a, dest: a.b, fail_safe: false}", "itself has adopt or adopt_device"),
         (METER + ", home: nowhere}", "home: there is no node nowhere"),
         (METER + ", points: powr}", "points: the device has no point powr; did you mean power?"),
         (METER + "}, modbus.house.powr: {delta: 5}", "the device has no point powr"),
@@ -83,7 +83,7 @@ def warnings_of(agents):
         (SERIAL + "src: true, expr: value / 10, inverse: value / 10}", "must undo expr"),
         (MAIL + "security: starttls}", "port 465 takes tls"),
         ("knx.house.a: {host: k.example, light: {switch: 1/0/1, brightness: 1/0/1}, dest: a.b}", "another type"),
-        ("series.house.a: {keep: 30d}", "keep: has no effect"),
+        ("series.house.a: {keep: 30d}", "keep: applies only in"),
         ("job.house.a: {program: a, interval: 60, where: nowhere}", "where: there is no host nowhere"),
         ("series: {pattern: home.hal.#}", "no value matches home.hal.#; did you mean home.hall?"),
         ("series: {pattern: home.hall}", "write home.hall.#"),
@@ -162,7 +162,7 @@ def test_commands_warn_of_what_they_load_or_cannot_find(node, kv_here, tmp_path)
     file.write_text("agent.gpio.attic.a: {chip: c, line: 2, dest: home.a, t_on: 5}\nagent.gpio.attic.b: {lnie: 3}")
     refused, idle = warned(f"load {file}").splitlines()
     assert "lnie: unknown key" in refused
-    assert "t_on: has no effect" in idle
+    assert "t_on: applies only with" in idle
     for command, right, wrong, message in (
         ("dump", "home.hall.temp", "home.hal", "did you mean home.hall?"),
         ("history", "home.hall.temp", "home.hall.tmp", "did you mean home.hall.temp?"),
@@ -194,7 +194,7 @@ def test_the_commands_on_a_tree_agree(node, kv_here):
     for path, entry in entries.items():
         assert kv("set", path, json.dumps(entry)).err == ""
     for path, change, warning in (
-        ("agent.gpio.a.pump", "renew_within=1min", "has no effect without fail_safe"),
+        ("agent.gpio.a.pump", "renew_within=1min", "applies only with fail_safe"),
         ("agent.mqtt.a.gate", "dest=home.door", "agent.gpio.a.door writes home.door too"),
         ("agent.pid.a.hall", "input=home.hall.tmp", "nothing provides home.hall.tmp; did you mean home.hall.temp?"),
         ("agent.rules.a.warm", "while=home.hal.temp > 25", "nothing provides home.hal.temp; did you mean"),
@@ -216,7 +216,7 @@ def test_an_import_warns_like_an_edit(node, kv_here, tmp_path):
     file.write_text(f"path\tvalue\nagent.gpio.a.pump\t{entry}\n")
     imported = kv_here("--node", node.address, "import", "csv", str(file))
     assert imported.code == 0
-    assert "renew_within: has no effect without fail_safe" in imported.err
+    assert "renew_within: applies only with fail_safe" in imported.err
 
 
 @pytest.mark.integration

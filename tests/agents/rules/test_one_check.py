@@ -145,11 +145,11 @@ def test_a_disabled_channel_takes_nothing() -> None:
 @pytest.mark.parametrize(
     ("rule", "warning"),
     [
-        (FOLLOW | {"again": "ignore"}, "again: again has no effect without when or at"),
+        (FOLLOW | {"again": "ignore"}, "again: applies only with when or at"),
         (FOLLOW | {"use": {"c": "home.c"}}, "use: the rule does not use c"),
-        (sending("home.x") | {"stale": "keep"}, "stale: stale has no effect without while or during"),
-        (sending("home.x") | {"hands": "1 h"}, "hands: hands has no effect without do or else that sets a value"),
-        ({"at": "07:00", "initially": "act", "do": {"home.x": 1}}, "initially: initially has no effect without while"),
+        (sending("home.x") | {"stale": "keep"}, "stale: applies only with while or during"),
+        (sending("home.x") | {"hands": "1 h"}, "hands: applies only with a do or else that sets a value"),
+        ({"at": "07:00", "initially": "act", "do": {"home.x": 1}}, "initially: applies only with while"),
     ],
 )
 def test_an_attribute_without_effect_is_reported(rule: dict[str, Any], warning: str) -> None:

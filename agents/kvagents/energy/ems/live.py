@@ -15,7 +15,7 @@ from kvagents.energy.site import Site, read_site
 from kvagents.energy.times import moment
 from kvagents.energy.words import mode_of
 from kvagents.framework import Config, reading_at, values_below
-from kvagents.framework.cli.console import Console, ConsoleSession, no_effect
+from kvagents.framework.cli.console import Console, ConsoleSession, applies_only
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.service.installation import how_to_run
@@ -72,7 +72,7 @@ async def plan(console: Console, name: str) -> int:
 async def mode(console: Console, name: str, mode: str | None, length_s: float) -> None:
     """Show or set the mode."""
     if mode in (None, "auto"):
-        no_effect("--for", when="unless you set a mode other than auto")
+        applies_only("--for", when="when you set a mode other than auto")
     if mode is None:
         current = mode_of((await _read(console, name, "mode"))[1])
         console.answer({"mode": current}, current)

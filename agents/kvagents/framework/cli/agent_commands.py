@@ -83,8 +83,8 @@ agent: Final = AgentGroup(
 async def _admit(console: Console, kind: str, name: str | None) -> None:
     """Give agent NAME the rights that its configuration needs now, and print them. Needs the admin key.
 
-    Also admits its instances that wait on other hosts. Running agents need no restart. Entries that an agent has
-    written itself never add to its rights.
+    If the agent was installed on other hosts and waits there for its key, those instances are admitted too. Running
+    agents need no restart. Entries that an agent has written itself never add to its rights.
 
     Without NAME, the kinds mqtt and web admit the brokers or web servers that wait. A broker gets all rights.
     """

@@ -23,7 +23,7 @@ LOOPBACK: Final = "127.0.0.1"
 
 
 class Program(NamedTuple):
-    """The `topics` that a program uses, or None for all values, and a template for its `settings`."""
+    """The `topics` that a program uses, or None for the whole tree except ``agent``, and a `settings` template."""
 
     topics: tuple[str, ...] | None
     settings: str
@@ -94,7 +94,9 @@ async def _usable_name(client: Client, program: str, user: str | None) -> str:
 async def make_login(
     admin: Admin, client: Client, program: str, user: str | None = None, more: Sequence[str] = (), *, tls: bool = False
 ) -> BrokerLogin:
-    """Give `user` the rights on the topics of a program, and on the patterns in `more`, and a new password.
+    """Give `user` a new password, and the rights on a program's topics and on the patterns in `more`.
+
+    Home Assistant gets the whole tree instead, except ``agent`` and ``@``.
 
     Without `user`, the login is named after the program. Raises Refused if the broker would not admit it.
     """

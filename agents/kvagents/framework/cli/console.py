@@ -27,6 +27,7 @@ from kvagents.framework.errors import Unreachable as Unreachable
 from kvnode.cli.arguments.durations import Days as Days
 from kvnode.cli.arguments.durations import Seconds as Seconds
 from kvnode.cli.arguments.hints import warn_if_no_point as warn_if_no_point
+from kvnode.cli.arguments.idle_options import applies_only as applies_only
 from kvnode.cli.arguments.idle_options import is_given as is_given
 from kvnode.cli.arguments.idle_options import no_effect as no_effect
 from kvnode.cli.arguments.idle_options import only_with as only_with

@@ -33,21 +33,22 @@ class Dependency:
     is_for_root: bool
 
     @property
-    def when_idle(self) -> str:
-        """The words that follow "has no effect". They are empty if there is no condition."""
+    def has_condition(self) -> bool:
+        """False for an item that only cancels the dependencies of a shared attribute."""
+        return bool(self.in_force or self.beside or self.excluded or self.is_for_root)
+
+    def describe(self, quote: str = "") -> str:
+        """Say where the attributes apply, as in "applies only with src". Each term is put between two `quote`."""
         if self.excluded:
-            return f"beside {_alternatives(self.excluded)}"
-        if self.is_for_root and self.beside:
-            return f"outside the agent's own entry, except beside {_alternatives(self.beside)}"
+            return f"does not apply to an entry that itself has {_alternatives(self.excluded, quote)}"
+        places = []
         if self.is_for_root:
-            return "outside the agent's own entry"
-        if self.in_force and self.beside:
-            return f"without {_alternatives(self.in_force)}, except beside {_alternatives(self.beside)}"
+            places.append("in the agent's own entry")
         if self.in_force:
-            return f"without {_alternatives(self.in_force)}"
+            places.append(f"with {_alternatives(self.in_force, quote)}")
         if self.beside:
-            return f"unless it is beside {_alternatives(self.beside)}"
-        return ""
+            places.append(f"in an entry that itself has {_alternatives(self.beside, quote)}")
+        return f"applies only {', or '.join(places)}"
 
 
 def declared_dependencies(schema: str) -> list[Dependency]:
@@ -76,7 +77,7 @@ def dependencies_of(schema: str, key: str) -> Sequence[Dependency]:
     own = [dependency for dependency in declared_dependencies(schema) if key in dependency.attributes]
     if not own and "$ref" in read_schema(schema)["properties"][key]:
         return dependencies_of(SHARED_SCHEMA, key)
-    return [dependency for dependency in own if dependency.when_idle]
+    return [dependency for dependency in own if dependency.has_condition]
 
 
 def idle_attributes(config: Config, path: Path, schema: str) -> Iterator[Problem]:
@@ -86,7 +87,7 @@ def idle_attributes(config: Config, path: Path, schema: str) -> Iterator[Problem
         if key not in rules or _asks_nothing(value, rules[key]):
             continue
         if dependency := _unmet(config, path, schema, key):
-            yield Problem(path, f"has no effect {dependency.when_idle}", key, UNUSED, is_warning=True)
+            yield Problem(path, dependency.describe(), key, UNUSED, is_warning=True)
 
 
 def has_effect(config: Config, path: Path, schema: str, key: str) -> bool:
@@ -143,13 +144,7 @@ def _has_any(terms: Sequence[str], attributes: Mapping[str, Any], schema: str) -
     return False
 
 
-def _alternatives(terms: Sequence[str]) -> str:
-    """Join terms as in ``src, mode: pulse or pwm``."""
-    words = []
-    previous_key = None
-    for term in terms:
-        key, _, value = term.partition(": ")
-        words.append(value if key == previous_key else term)
-        previous_key = key
-    *others, last = words
+def _alternatives(terms: Sequence[str], quote: str) -> str:
+    """Join terms as in ``src, mode: pulse or mode: pwm``."""
+    *others, last = (f"{quote}{term}{quote}" for term in terms)
     return f"{', '.join(others)} or {last}" if others else last

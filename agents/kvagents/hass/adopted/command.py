@@ -135,10 +135,13 @@ def _server(root: Path, old: Any, url: str | None, events: Collection[str]) -> d
 @parameters(INTO)
 @click.option("--dry-run", is_flag=True, help="Only show what would be adopted.")
 async def adopt(console: Console, agent: str, below: Path, into: FilePath | None, dry_run: bool, **given: Any) -> None:
-    """Bring entities of Home Assistant into the tree. ENTITY is an entity id, or a pattern such as 'light.*'. Entities
-    that were adopted before keep their paths, and those that imported rules await go to the paths in the rules.
+    """Bring entities of Home Assistant into the tree. ENTITY is an entity id, or a pattern such as 'light.*'.
 
-    Without a choice, it connects everything that these rules lack. With --into, that needs no running house.
+    Entities that were adopted before keep their paths. An entity that an imported rule uses goes to the path that the
+    rule expects.
+
+    If you select nothing, it adopts all entities that imported rules still lack. With --into, the house need not be
+    running for that.
     """
     root = ROOT / ("hass", agent, ADOPTED)
     fills_gaps = not (given["entity"] or given["area"] or given["device"] or given["event"])

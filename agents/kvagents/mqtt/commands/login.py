@@ -21,10 +21,14 @@ from kvnode.service.installation import Installation
 @click.option("--topic", metavar="TOPIC", multiple=True, help="Also allow this topic and all below it.")
 @click.option("--tls", is_flag=True, help="From other machines, accept the password only over TLS.")
 async def login(console: Console, program: str, user: str | None, topic: tuple[str, ...], tls: bool) -> None:
-    """Make a login for PROGRAM, with the rights on its topics, and print its settings.
+    """Make a broker login for PROGRAM, and print the settings to enter there.
 
     PROGRAM is zigbee2mqtt, zwave, tasmota, shelly, owntracks or homeassistant. Each call makes another password, and
     the earlier ones stay valid.
+
+    The login for homeassistant may read and write the whole tree, except for agent and the system tree @. It can
+    therefore switch every device, including locks and doors. Each of the others gets only the topics of its program,
+    and those of --topic.
     """
     from kvagents.mqtt.tree.paths import path_of
     from kvnode.cli.arguments.rows import check_names

@@ -12,8 +12,8 @@ from kvagents.framework.cli.console import (
     Console,
     Seconds,
     address_option,
+    applies_only,
     command,
-    no_effect,
     nodes_of,
     only_with,
     parameters,
@@ -98,7 +98,7 @@ def launch(node: Sequence[str], **given: Any) -> Launch:
         )
     only_with("--certfile", "--keyfile")
     if not (listen["tls_listen"] or listen["tls_websocket"]):
-        no_effect("--certfile", "--cafile", when="without --tls-listen or --tls-websocket")
+        applies_only("--certfile", "--cafile", when="with --tls-listen or --tls-websocket")
     if given.get("cafile") and not given.get("certfile"):
         raise click.UsageError("--cafile needs --certfile")
     if given.get("allow_anonymous") and not given.get("users"):

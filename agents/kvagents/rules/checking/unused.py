@@ -18,11 +18,11 @@ def unused_attributes(rule: Rule, own: Mapping[str, Any]) -> Iterator[Problem]:
         "again": (not rule.is_state and not rule.computes, "when or at"),
         "initially": (bool(rule.when or rule.edges) or rule.is_state, "while, during or when"),
         "stale": (rule.is_state, "while or during"),
-        "hands": (bool(rule.writes) and not rule.computes, "do or else that sets a value"),
+        "hands": (bool(rule.writes) and not rule.computes, "a do or else that sets a value"),
     }
     for key, (has_effect, what) in needs.items():
         if key in own and not has_effect and not rule.problems:
-            yield Problem(rule.path / key, f"{key} has no effect without {what}", code=UNUSED, is_warning=True)
+            yield Problem(rule.path / key, f"applies only with {what}", code=UNUSED, is_warning=True)
     for name in rule.unused_names:
         yield Problem(rule.path / "use", f"the rule does not use {name}", code=UNUSED, is_warning=True)
 

@@ -64,11 +64,11 @@ async def rename(console: Console, *, old: Path, new: Path, agent: str | None) -
 
 
 async def backup(console: Console, *, data: FilePath, target: FilePath) -> None:
-    """Copy the store of an agent on this machine."""
+    """Copy the series of an agent on this machine."""
     try:
         await anyio.to_thread.run_sync(copy_store, data, target)
     except OSError as error:
-        raise click.ClickException(f"cannot copy the store: {error.filename or target}: {error.strerror}") from None
+        raise click.ClickException(f"cannot copy the series: {error.filename or target}: {error.strerror}") from None
     except sqlite3.Error as error:
-        raise click.ClickException(f"cannot copy the store: {error}") from None
-    console.answer({"target": str(target)}, f"copied the store to {target}")
+        raise click.ClickException(f"cannot copy the series: {error}") from None
+    console.answer({"target": str(target)}, f"copied the series to {target}")
