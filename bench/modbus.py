@@ -1,4 +1,4 @@
-"""The Modbus agent: ``python -m bench.modbus``. What it measures is in docs/agents/modbus.md.
+"""The Modbus agent: ``python -m bench.modbus``. What it measures is in docs/reference/performance.md.
 
 The meter is the server of pymodbus, in a process of its own that takes 5 ms for each answer. The agent runs as users
 run it, on one node; its time is that of its process, as the kernel counts it.

@@ -1,6 +1,6 @@
 """The embedded store beside rows in SQLite and VictoriaMetrics: ``python -m bench.series`` (Linux only).
 
-docs/agents/series.md describes the data and the method.
+docs/reference/performance.md describes the data and the method.
 """
 
 from __future__ import annotations

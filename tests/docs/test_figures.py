@@ -65,3 +65,21 @@ def test_each_benchmark_that_the_pages_name_exists() -> None:
     modules = set(re.findall(r"python -m ([\w.]+)", PERFORMANCE + RESULTS))
     assert modules
     assert [module for module in modules if find_spec(module) is None] == []
+
+
+def test_only_the_pages_of_figures_name_a_benchmark() -> None:
+    """A figure names the command that measured it. ``bench.guard`` is a check for contributors, and gives none."""
+    pages = {
+        str(page.relative_to(ROOT / "docs"))
+        for page in (ROOT / "docs").rglob("*.md")
+        if re.search(r"python -m bench(?!\.guard)", page.read_text(encoding="utf-8"))
+    }
+    assert pages == {"reference/performance.md", "reference/large-building.md"}
+
+
+def test_no_table_of_the_manual_is_repeated_in_the_results() -> None:
+    manual, results = (
+        {tuple(sorted(re.findall(NUMBER, row.partition(" | ")[2]))) for row in re.findall(r"(?m)^\| .*", page)}
+        for page in (PERFORMANCE, RESULTS)
+    )
+    assert [numbers for numbers in manual & results if len(numbers) > 2] == []
