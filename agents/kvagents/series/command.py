@@ -118,7 +118,7 @@ series = AgentGroup(
         command(
             "list",
             lazily("kvagents.series.commands.query:inventory"),
-            help="List the series in the agent's own files.",
+            help="List the series in the embedded database.",
             examples=["kv series list", "kv series list home.+.temp --format json"],
             params=[click.Argument(["path"], nargs=-1, metavar="[PATH]..."), _AGENT],
         ),
@@ -142,7 +142,7 @@ series = AgentGroup(
         command(
             "import",
             lazily("kvagents.series.commands.edit:import_"),
-            help="""Add the points of FILE to the series in the agent's own files.
+            help="""Add the points of FILE to the embedded database.
 
             FILE is CSV, JSON lines, line protocol or Home Assistant's database; - is standard input, and @.history is
             the node's own history. The whole file is checked first, and rows that cannot be read are listed and
@@ -223,7 +223,7 @@ series = AgentGroup(
         command(
             "delete",
             lazily("kvagents.series.commands.edit:delete"),
-            help="""Delete points from the agent's own files, and recompute the statistics.
+            help="""Delete points from the embedded database, and recompute the statistics.
 
             Without --yes, it only shows what would be deleted.""",
             examples=["kv series delete home.attic.temp --above 80", "kv series delete home.test --since 2h --yes"],
