@@ -1,4 +1,4 @@
-"""What rules do when something is not as usual: each case in docs/agents/rules.md, in virtual time."""
+"""What rules do when something is not as usual: each case in docs/reference/rules.md, in virtual time."""
 
 from __future__ import annotations
 
