@@ -136,7 +136,7 @@ reference: $(DEV) ## regenerate the reference and agent pages
 picture: $(DEV) ## run the demo and draw its output as docs/demo.svg
 	@$(BIN)/python docs/make_picture.py
 
-screenshot: $(DEV) ## photograph the family's house in Chromium, as root: docs/web.png
+screenshot: $(DEV) ## photograph the family's house in Chromium, as root: docs/web.png and docs/pictures/web
 	@PYTHONPATH=. $(BIN)/python docs/make_screenshot.py
 
 vendor: ## bundle Lit, uPlot and Lucide for the web interface from their lock file; needs npm

@@ -15,7 +15,7 @@ from kvhouse.testing.observe import look_at
 from tests.family.clock import environment_at
 from tests.family.devices import garage_firmware
 from tests.family.oracle import doctors_findings, open_errors
-from tests.family.stories import wishes
+from tests.family.stories import guided_tour, wishes
 from tests.support.houses import RealHouse, real_house
 from tests.support.zigbee2mqtt import NEEDS
 
@@ -108,6 +108,14 @@ def test_the_family_and_its_phones(hosts: int) -> None:
 def test_the_family_says_it_once(story: str) -> None:
     done = live(1, story)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("hosts", [pytest.param(1, marks=IN_THE_FAMILYS_HOUSE)])
+def test_each_picture_of_the_guide_can_still_be_taken(hosts: int, tmp_path: Path) -> None:
+    done = live(hosts, "guided_tour", SCREENSHOTS=str(tmp_path))
+    assert done.returncode == 0, done.stderr
+    assert {file.stem for file in tmp_path.glob("*.png")} == set(guided_tour.PICTURES)
 
 
 def test_a_new_house_has_no_error(real_house: RealHouse) -> None:
