@@ -69,6 +69,6 @@ def test_a_reader_that_is_far_behind_gets_all_in_order(tmp_path):
 
 
 @pytest.mark.parametrize("difference", Accepted)
-def test_the_guide_lists_each_accepted_difference(difference):
-    guide = (Path(__file__).parents[3] / "docs/agents/mqtt.md").read_text(encoding="utf-8")
-    assert f"\n| {difference.value} |" in guide
+def test_the_reference_lists_each_accepted_difference(difference):
+    page = (Path(__file__).parents[3] / "docs/reference/mqtt.md").read_text(encoding="utf-8")
+    assert f"\n| {difference.value} |" in page
