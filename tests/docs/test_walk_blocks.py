@@ -108,10 +108,13 @@ SETTINGS = {
         {"ssh server lldpctl -f json0": "cat lldp.json", "/etc/": "", "/run/dnsmasq/": "", "/var/lib/misc/": ""},
         {"lldp.json": json.dumps({"lldp": [{"interface": [NEIGHBOUR]}]}), "dnsmasq.leases": ""},
     ),
-    "agents/knx": Setting(
-        ("""kv set agent.knx.house '{"host": "127.0.0.1:{udp}", "dest": "home"}'""",),
-        {"house.knxproj": "house.csv"},
-        {"house.csv": GROUP_ADDRESSES},
+    **dict.fromkeys(
+        ("agents/knx", "reference/knx"),
+        Setting(
+            ("""kv set agent.knx.house '{"host": "127.0.0.1:{udp}", "dest": "home"}'""",),
+            {"house.knxproj": "house.csv"},
+            {"house.csv": GROUP_ADDRESSES},
+        ),
     ),
     "agents/modbus": Setting(
         (),
@@ -123,14 +126,11 @@ SETTINGS = {
         (
             *SECURE,
             f"kv set --string mqtt.homeassistant.light.l.config '{ANNOUNCEMENT}'",
-            "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=attic -out attic.pem -keyout attic.key",
         ),
         {
             "/etc/kvnode/": "",
             "/var/lib/kvagents/": "",
             "0.0.0.0:1883": "127.0.0.1:0",
-            "0.0.0.0:8883": "127.0.0.1:0 --name tls",
-            "0.0.0.0:9001": "127.0.0.1:0 --name websocket",
         },
     ),
     "agents/onewire": Setting((ONEWIRE,), {"scan": "scan --server 127.0.0.1:{other}"}),

@@ -18,6 +18,7 @@ from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.modbus.counterparts import Unit, on_line
 from tests.agents.modbus.lines import Line
 from tests.agents.modbus.test_import import MOAT_GATEWAY, MOAT_METER
+from tests.docs.test_files import PAGES, blocks
 from tests.docs.unrun import to_run
 from tests.docs.walk import TIMEOUT_S, Host, Walk
 from tests.support.moat import packed
@@ -185,6 +186,7 @@ def test_home_assistant(open_page: Callable[[str], Walk]) -> None:
     (host.home / "house/secrets.yaml").write_text(walk.adapt(secrets).replace("TOKEN", TOKEN))
     (host.home / "house/secrets.yaml").chmod(0o600)
     host.type("kv apply", "house --yes")
+    host.run("kv mqtt login homeassistant")
     for command in walk.commands("kv "):
         if command != "kv apply":
             host.type(command)
@@ -368,7 +370,8 @@ def test_connect_an_esp32(open_page: Callable[[str], Walk]) -> None:
     walk.actual["/dev/ttyUSB0"] = str(host.home / "ttySIM")
     host.spawn("kv agent simulate satellite ttySIM").find("(ttySIM)")
     host.type(*walk.commands("kv satellite install"))
-    board, tasmota = walk.blocks("yaml")
+    (board,) = walk.blocks("yaml")
+    tasmota = next(block for block in blocks(PAGES["docs/agents/mqtt.md"], "yaml") if "tele/plug/SENSOR" in block)
     save(host, "board", board)
     save(host, "tasmota", tasmota)
     host.type("kv apply house", "--yes")
@@ -376,7 +379,7 @@ def test_connect_an_esp32(open_page: Callable[[str], Walk]) -> None:
     host.type("kv set home.attic.pump true")
     host.until("kv get home.attic.temp home.attic.pump", "^21.5\ntrue$")
     host.start("kv watch home.attic", "--initial").find("(21.5)")
-    host.run("""kv set mqtt.tele.attic.SENSOR --string '{"DS18B20": {"Temperature": 18.5}}'""")
+    host.run("""kv set mqtt.tele.plug.SENSOR --string '{"DS18B20": {"Temperature": 18.5}}'""")
     host.until("kv get home.shed.temp", "^18.5$")
 
 
