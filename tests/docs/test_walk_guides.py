@@ -373,7 +373,7 @@ def test_connect_an_esp32(open_page: Callable[[str], Walk]) -> None:
     (board,) = walk.blocks("yaml")
     tasmota = next(block for block in blocks(PAGES["docs/agents/mqtt.md"], "yaml") if "tele/plug/SENSOR" in block)
     save(host, "board", board)
-    save(host, "tasmota", tasmota)
+    (host.home / "house/tasmota.yaml").write_text(tasmota)
     host.type("kv apply house", "--yes")
     host.until(walk.adapt("kv satellite show house.attic"), r"\brun\b")
     host.type("kv set home.attic.pump true")
