@@ -1,4 +1,4 @@
-"""The differences from mosquitto that the comparison accepts. Each value is the name of a row in the guide.
+"""The differences from mosquitto that the comparison accepts. Each value is the name of a row in the manual.
 
 Where one applies, a script treats mosquitto so that it behaves as we do. All that follows is then compared exactly.
 """
