@@ -22,6 +22,7 @@ from kvnode.core.path import Path as TreePath
 from kvnode.core.replica import Replica
 from kvnode.core.view import VIEW_META, WHOLE_TREE
 from kvnode.data.clock import SYSTEM, Clock
+from kvnode.data.system.user_folders import sandbox
 from kvnode.data.system.versions import installed_version
 from kvnode.node.config.model import EACH_AGENT, SERVICE_SOCKET_DIR, NodeConfig
 from kvnode.node.config.view import expand_view
@@ -148,11 +149,13 @@ async def _local_socket(config: NodeConfig, transport: TcpTransport) -> Listener
     if config.socket != "auto":
         return await transport.listen(Address("unix", path=str(path)))
     why = "this system has no Unix sockets"
-    for candidate in dict.fromkeys((path, SERVICE_SOCKET_DIR / f"{config.name}.sock")):
+    is_sandboxed = sandbox(os.environ) is not None
+    fallback = path if is_sandboxed else SERVICE_SOCKET_DIR / f"{config.name}.sock"
+    for candidate in dict.fromkeys((path, fallback)):
         if not hasattr(socket, "AF_UNIX"):
             break
         try:
-            _make_folder(candidate.parent)
+            _make_folder(candidate.parent, with_parents=is_sandboxed)
             return await transport.listen(Address("unix", path=str(candidate)))
         except (OSError, ListenFailed) as err:
             why = f"{candidate}: {err.strerror.lower() if isinstance(err, OSError) and err.strerror else err}"
@@ -160,6 +163,6 @@ async def _local_socket(config: NodeConfig, transport: TcpTransport) -> Listener
     return None
 
 
-def _make_folder(path: Path) -> None:
+def _make_folder(path: Path, *, with_parents: bool) -> None:
     with suppress(FileExistsError):
-        path.mkdir(mode=0o700)
+        path.mkdir(mode=0o700, parents=with_parents)

@@ -235,6 +235,18 @@ async def test_a_socket_of_the_automatic_kind_may_be_missing(
     assert [r.getMessage() for r in caplog.records].count("no local socket") == 1
 
 
+@pytest.mark.parametrize(("folder", "sockets"), [("new", 1), ("too-long" * 15, 0)])
+async def test_a_node_in_a_sandbox_has_no_socket_outside_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str, sockets: int
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("KV_SANDBOX", str(tmp_path / folder))
+    monkeypatch.setattr("kvnode.node.startup.SERVICE_SOCKET_DIR", Path("run"))
+    async with running(config(socket="auto")):
+        assert len(list((tmp_path / folder).rglob("*.sock"))) == sockets
+        assert not (tmp_path / "run").exists()
+
+
 _UNTIL_READY = """
 import gc, os, signal
 from kvnode.node import service, settings

@@ -347,7 +347,7 @@ def _check(root: ast.AST, text: str, names: Collection[str]) -> None:
 
 def _check_part(node: ast.AST, text: str, names: Collection[str]) -> None:
     if not isinstance(node, _NODES):
-        raise _invalid(text, "use only the names, operators and functions that the guide to rules lists")
+        raise _invalid(text, "use only the names, operators and functions that the reference of rules lists")
     if isinstance(node, ast.Call):
         if node.keywords or not isinstance(node.func, ast.Name):
             raise ExpressionError(f"{text!r}: functions take plain arguments only")
