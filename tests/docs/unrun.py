@@ -91,7 +91,7 @@ UNRUN: Final = {
     "install": {
         "apt install git make python3-venv": PACKAGES,
         "make dist": "builds every package; tests/package calls the same code",
-        "apt install ./kvnode_*-deb12_arm64.deb": PACKAGES,
+        "apt install ./kvnode_*-deb13_arm64.deb": PACKAGES,
         "kv up house --install": SERVICES,
         "python3 -m venv /opt/kvnode": PACKAGES,
         '/opt/kvnode/bin/pip install -c requirements.lock "$(ls *.whl)[all]"': PACKAGES,
