@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from kvnode import moved
 from tests.docs.sources import PACKAGES, PAGES, ROOT, SOURCES, exists, package_of, read
 
 FILES = {file.name for file in SOURCES} | {file.name for file in (ROOT / "schema").iterdir()}
@@ -70,7 +69,6 @@ def leads_somewhere(reference: str, relative: bool, file: Path) -> bool:
 @pytest.mark.slow
 def test_pages_name_what_there_is() -> None:
     missing = {str(page.relative_to(ROOT)): missing_in(page.read_text(encoding="utf-8"), page.parent) for page in PAGES}
-    missing["CHANGELOG.md"] -= moved.MODULES.keys()  # it names a module as that release did
     assert {page: names for page, names in missing.items() if names} == {}
 
 
