@@ -61,6 +61,7 @@ def test_the_variables_are_those_of_the_product() -> None:
     containers = [file.read_text(encoding="utf-8") for pattern in CONTAINER_FILES for file in ROOT.glob(pattern)]
     used = {name for source in (*product(), *containers) for name in VARIABLE.findall(source)}
     used |= {variable_of(key) for key, _ in leaves()}
+    used.remove("KVNODE_COMPRESS")  # still accepted, but without effect
     assert set(VARIABLE.findall(column("Environment variables", 1))) == used
 
 
