@@ -82,8 +82,8 @@ test: $(DEV) ## run the quick tests; TESTS=tests/agents/knx runs those of one pa
 test-all: $(DEV) ## run the quick and the slow tests
 	@$(BIN)/pytest
 
-proofs: $(DEV) ## run the shards of long tests that a release still needs, or SHARDS='twin-1 hass'; needs root
-	@bash .ci/proofs $(SHARDS)
+proofs: $(DEV) ## run the shards of long tests that are due, or SHARDS='twin-1 hass', as root; SINCE=main only lists those for your change
+	@bash .ci/proofs $(if $(SINCE),--since=$(SINCE)) $(ARGS) $(SHARDS)
 
 # These share one container engine, or print figures.
 proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-downloads proof-house_upgrade proof-life proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0

@@ -50,7 +50,8 @@ def check_ready(repository: Path, version: str) -> None:
     except ValueError as error:
         raise BuildError(str(error)) from None
     if due:
-        raise BuildError(f"these shards have not passed since {current}: {', '.join(due)}; run make proofs, and commit")
+        reasons = "".join(f"\n  {name}: {reason}" for name, reason in due.items())
+        raise BuildError(f"these shards are due; run make proofs, and commit:{reasons}")
 
 
 def release(repository: Path, version: str, check: str) -> None:

@@ -10,7 +10,7 @@ import pytest
 from distribution.commands import ROOT, BuildError, run
 from distribution.publish import version_to_publish
 from distribution.release import FIXTURES, check_ready
-from distribution.shards import RESULTS, SHARDS, Result, checksum, latest_release, proofs_by_shard, save_result
+from distribution.shards import RESULTS, SHARDS, Result, checksums, latest_release, proofs_by_shard, save_result
 
 CHANGELOG = "# Changelog\n\n## 90.10.0, not released yet\n\n* A change.\n\n## 90.9.0, 2026-01-01\n\n* Another.\n"
 
@@ -25,8 +25,9 @@ def commit(repository: Path, file: str | Path, text: str) -> str:
 
 
 def commit_results(repository: Path, outcome: str, after_release: str) -> None:
-    for name, proofs in proofs_by_shard(repository).items():
-        save_result(repository, name, Result(outcome, after_release, "0" * 40, checksum(proofs)))
+    for shard, proofs in proofs_by_shard(repository).items():
+        covered = checksums(repository, shard, proofs)
+        save_result(repository, shard.name, Result(outcome, after_release, covered=covered))
     run("git", "commit", "--all", "--message=Results", cwd=repository)
 
 
@@ -41,16 +42,18 @@ def test_unfinished_work_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     commit(tmp_path, FIXTURES / "90.9.0/dump.jsonl", "")
     commit(tmp_path, "pyproject.toml", '[project]\nversion = "90.9.5"\n')
     commit(tmp_path, "CHANGELOG.md", CHANGELOG)
-    commit(tmp_path, SHARDS, '[twin]\ntests = ["houses/"]\nparts = 2\n')
+    commit(tmp_path, SHARDS, '[twin]\ntests = ["houses/"]\ncovers = ["kvhouse"]\nparts = 2\n')
     commit(tmp_path, RESULTS, "{}")
-    refuses("90.10.0", "not passed since 90.9.5: twin-1, twin-2")
-    for outcome, after_release in (("passed", "90.9.0"), ("unfinished", "90.9.5"), ("failed", "90.9.5")):
-        commit_results(tmp_path, outcome, after_release)
-        refuses("90.10.0", "not passed")
+    refuses("90.10.0", r"twin-1: not run\s+twin-2: not run")
+    commit_results(tmp_path, "passed", "90.9.0")
+    refuses("90.10.0", "twin-1: not passed since 90.9.5")
+    for outcome in ("unfinished", "failed"):
+        commit_results(tmp_path, outcome, "90.9.5")
+        refuses("90.10.0", f"twin-1: {outcome}")
     commit_results(tmp_path, "passed", "90.9.5")
     check_ready(tmp_path, "90.10.0")
     proofs.append("tests/houses/c")
-    refuses("90.10.0", "not passed since 90.9.5: twin-1;")
+    refuses("90.10.0", "twin-1: changed since it passed: its tests$")
     for version in ("", "v90.10.0", "90.10", "90.010.0", "90.10.0-rc1", "90.10.0rc", "90.10.0rc01"):
         refuses(version, "MAJOR.MINOR.PATCH")
     refuses("90.9.0", "already has a tag or fixtures")
@@ -101,9 +104,7 @@ def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
 
     tests = "tests/unit/test_releases.py tests/unit/test_release_houses.py tests/unit/test_history.py"
     check = f'CHECK={sys.executable} -m pytest -n0 -q {tests} -k "90.10.0 or each_release"'
-    for version in ("90.10.0rc1", "90.10.0"):
-        if latest_release(tmp_path) == "90.10.0rc1":
-            commit_results(tmp_path, "passed", "90.10.0rc1")
+    for version in ("90.10.0rc1", "90.10.0"):  # the final release inherits the candidate's passes
         commit(tmp_path, "CHANGELOG.md", CHANGELOG.replace("90.10.0", version))
         make("release", check, version=version)
         assert f'version = "{version}"' in git("show", f"v{version}:pyproject.toml")
