@@ -21,6 +21,12 @@ OF_OTHER_HOSTS = re.compile(r"sudo kv|systemctl (?!enable --now chrony)|loginctl
 GUIDES = [f"docs/agents/{kind}.md" for kind in ("akumuli", "ems", "gpio", "hass", "wago")]
 
 
+def manual() -> list[str]:
+    """Return the texts from which a user may type a line."""
+    pages = ("how-to/containers", "how-to/try-containers", "install", "how-to/upgrade")
+    return [*(line for page in pages for line in commands_of(page)), *(unwrapped(PAGES[page]) for page in GUIDES)]
+
+
 class Session:
     """A command that runs on a terminal."""
 
@@ -69,14 +75,7 @@ class User:
         self.printed = printed
         self.project = machine.clone / "compose/host"
         self.shell_state = ["cd ~/kvnode"]
-        self._manual = [
-            *(
-                line
-                for page in ("how-to/containers", "how-to/try-containers", "install", "how-to/upgrade")
-                for line in commands_of(page)
-            ),
-            *(unwrapped(PAGES[page]) for page in GUIDES),
-        ]
+        self._manual = manual()
 
     def start(self, line: str, own: dict[str, str] | None = None) -> Session:
         """Type a line, with the user's `own` names and addresses in place of those of the example."""

@@ -51,6 +51,12 @@ rules:
 """
 
 
+def is_in_manual(command: str) -> bool:
+    """Return True if a page shows the command. Hosts may have each other's names there."""
+    swapped = re.sub("attic|cellar", lambda host: "attic" if host[0] == "cellar" else "cellar", command)
+    return any(one.removeprefix("sudo ") in MANUAL for one in (command, swapped))
+
+
 class Walk:
     def __init__(self, podman: Podman, new_host: Callable[..., Host], shared: Path) -> None:
         self._new_host = new_host
@@ -92,9 +98,8 @@ class Walk:
         return self.hosts[name](f"runuser --login pi --command {shlex.quote(script)} 2>&1")
 
     def type(self, name: str, command: str, *, fails: bool = False, answer: str = "y") -> str:
-        """Type a command at a terminal. Hosts may have each other's names in the manual."""
-        swapped = re.sub("attic|cellar", lambda host: "attic" if host[0] == "cellar" else "cellar", command)
-        assert command in self.printed or any(one.removeprefix("sudo ") in MANUAL for one in (command, swapped))
+        """Type a command at a terminal."""
+        assert command in self.printed or is_in_manual(command)
         terminal = f"echo {answer} | script --quiet --return --command {shlex.quote(command)} /dev/null"
         output = self.shell(name, f"{terminal}; echo exit $?").replace("\r", "")
         sys.stdout.write(f"{name}$ {command}\n{output}\n")
