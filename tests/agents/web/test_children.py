@@ -63,6 +63,8 @@ def house() -> Iterator[RealHouse]:
             plugs.pair()
         for path in (LAMP, OVEN, YARD):
             house.until(path, False)
+        # The recorder learns of a new device with its next batch, up to a second later.
+        wait_for(lambda: all(path in house.kv("series", "list", code=None) for path in (LAMP, OVEN)), "the records")
         house.write(RULES, "rules.yaml")
         house.apply()
         house.until("@.status.agent.rules.house", lambda status: len(status.get("effects", ())) == 7)
