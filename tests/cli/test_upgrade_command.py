@@ -17,7 +17,7 @@ from kvnode.data.upgrade import CLAIM
 from kvnode.testing.processes import NodeProcess, environment
 from tests.support.commands import Result
 from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, linked, put, status, values, wait_for
-from tests.support.releases import environment_of, unpacked, upcoming_version
+from tests.support.releases import LATEST_TWO, environment_of, unpacked, upcoming_version
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -98,12 +98,13 @@ def test_the_only_copy_in_memory_is_not_thrown_away(kv_here: Kv, tmp_path: Path)
 
 @pytest.mark.proof
 @pytest.mark.needs("git:history")
-def test_the_upcoming_version_runs_beside_0_8_and_0_9(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("older", "newer"), [("0.8.0", "0.9.0"), LATEST_TWO])
+def test_the_upcoming_version_runs_beside_two_releases(older: str, newer: str, tmp_path: Path) -> None:
     def own_kv(node: NodeProcess, *words: str) -> str:
         command = [sys.executable, "-m", "kvnode", *words, "--node", node.address, "--format", "json"]
         return subprocess.run(command, env=environment(node.env), stdout=subprocess.PIPE, text=True, check=False).stdout
 
-    versions = {"a": "0.8.0", "b": "0.9.0", "c": upcoming_version()}
+    versions = {"a": older, "b": newer, "c": upcoming_version()}
     install(tmp_path / "site", versions["c"])
     a = NodeProcess("a", tmp_path, env=environment_of(unpacked(versions["a"], tmp_path)))
     b = NodeProcess("b", tmp_path, env=environment_of(unpacked(versions["b"], tmp_path)), peers=[a.address])

@@ -19,6 +19,8 @@ from tests.support.history import ROOT, built_wheel
 RELEASES: Final = Path(__file__).parents[1] / "fixtures" / "releases"
 VERSIONS: Final = sorted(filter(is_version, (folder.name for folder in RELEASES.iterdir())), key=sort_key)
 LAST_OF_EACH_MINOR: Final = list({version.rpartition(".")[0]: version for version in VERSIONS}.values())
+LATEST_TWO: Final = LAST_OF_EACH_MINOR[-2:]
+"""The releases that most users upgrade from. A candidate counts until its final release is made."""
 COMMITS: Final[dict[str, str]] = dict(
     re.findall(r"^\| (\d\S+) \| (\w{40}) \|", (RELEASES / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
 )
