@@ -19,6 +19,6 @@ def test_the_owner_finds_the_code_on_the_page(real_house: RealHouse, chromium) -
         page = context.new_page()
         page.goto((real_house.root / "kvnode/admin/login-link").read_text().strip())
         code = code_of(real_house)["code"]
-        page.get_by_role("link", name="Apple Home").click()
+        page.get_by_role("link", name="Apple Home", exact=True).click()
         expect(page.get_by_role("img", name="QR code")).to_be_visible()
         expect(page.get_by_text(code)).to_be_visible()

@@ -159,7 +159,7 @@ def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web
         page = tab.open(f"#login=owner:{owner}")
         for late in ("Energy", "Rules"):  # they push the other links down
             expect(page.locator(".nav a", has_text=late)).to_be_visible()
-        page.get_by_role("link", name="Set up").click()
+        page.get_by_role("link", name="Set up", exact=True).click()
         button(page, "Invite someone").click()
         page.get_by_label("Name").fill("Eva")
         page.get_by_label("Address of this page").fill(web.url)

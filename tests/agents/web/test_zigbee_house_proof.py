@@ -94,7 +94,7 @@ def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
 
             with new_tab(chromium, house.url, viewport=PHONE) as tab:
                 page = tab.open(owners_link(house))
-                page.get_by_role("link", name="Opener 7").click()
+                page.get_by_role("link", name="Opener 7", exact=True).click()
                 button(page, "Open: Opener 7").click()
                 button(page.locator("dialog.question"), "Cancel").click()
                 tab.open("#/setup")
@@ -109,7 +109,7 @@ def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
             with new_tab(chromium, house.url, viewport=PHONE) as tab:
                 page = tab.open(link.removeprefix(house.url))
                 expect(page.locator(".nav a")).to_have_text(["Home", "Logbook"])
-                page.get_by_role("link", name="Logbook").click()
+                page.get_by_role("link", name="Logbook", exact=True).click()
                 expect(page.locator(".logbook li", has_text="Lamp: off").first).to_contain_text("at the device")
                 expect(page.locator(".logbook li", has_text="by the rule night")).to_contain_text("Window was open")
                 tab.check("logbook")
@@ -167,7 +167,7 @@ def test_a_lamp_is_adopted_replaced_and_removed_on_the_page(real_house, chromium
             tab.open("#/")
             page.get_by_role("switch", name="Old, Hall").click()
             wait_for(lambda: old.is_on, "the old lamp")
-            page.get_by_role("link", name="Old").click()
+            page.get_by_role("link", name="Old", exact=True).click()
             button(page, "Replace").click()
             dialog.get_by_label("New device").select_option(f"zigbee2mqtt_{new.ieee}")
             button(dialog, "Replace").click()
