@@ -37,6 +37,7 @@ from kvnode.data.clock import Clock
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.holds import Decision, SafetyHold
 from kvnode.security.identity import Identity
+from kvnode.security.logins import find_token, logins_of
 from kvnode.security.rights import rights_of
 from kvnode.store.wal_store import WalStore
 from tests.fixtures.releases.make_house import Host, make_house
@@ -115,7 +116,8 @@ def test_keys_and_rights_stay_valid(restored: FilePath) -> None:
 def test_a_browser_stays_logged_in(recorded: FilePath, restored: FilePath) -> None:
     before_it_expires = Clock(lambda: 0.0, uptime=lambda: 0.0)
     user, token = Remembered(restored / "agents/web", before_it_expires).find((recorded / "cookie").read_text())
-    assert (restored / "config/admin/login-link").read_text().strip().endswith(f"#login={user}:{token}")
+    assert user == "owner"
+    assert find_token(logins_of(Identity.load(restored / "node").trust, user), token) is not None
 
 
 @pytest.mark.slow
