@@ -176,7 +176,7 @@ def due_shards(repository: Path, proofs: Mapping[Shard, Sequence[str]]) -> dict[
     release = latest_release(repository)
     results = read_results(repository)
     needs_all = _needs_all_shards(repository)
-    due = {}
+    due: dict[str, str] = {}
     for shard, ids in proofs.items():
         result = results[shard.name]
         if result.outcome != "passed":
