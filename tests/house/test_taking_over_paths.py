@@ -79,6 +79,7 @@ def test_mqtt_and_esphome_take_the_place_of_home_assistant(real_house: RealHouse
             )
             portal.call(api.change, "switch.meter_relay", "off")
             portal.call(api.change, "number.porch_level", "7")
+            board.set(7)  # it has obeyed Home Assistant; otherwise its new agent would repeat the rule's command
 
             for topic, payload in announce("Meter", METER).items():
                 meter.publish(topic, payload, qos=1, retain=True).wait_for_publish()
@@ -100,7 +101,8 @@ def test_mqtt_and_esphome_take_the_place_of_home_assistant(real_house: RealHouse
                 house.until("home.sensor.meter_power", 2)
                 api.calls.clear()
                 commands.queue.clear()
-                board.set(1)
+                kv.command("home.number.porch_level", 1)
+                wait_for(lambda: board.level == 1, "the board's first command")
                 house.until("home.number.porch_level", 1)
                 meter.publish("things/meter/power", "6", qos=1)
                 assert commands.get(timeout=60) == b"OFF"
