@@ -142,7 +142,10 @@ screenshot: $(DEV) ## photograph the family's house in Chromium, as root: docs/w
 vendor: ## bundle Lit, uPlot and Lucide for the web interface from their lock file; needs npm
 	@bash agents/kvagents/web/vendor/build.sh
 
-# It does not depend on $(DEV), which cannot be built while the locks contradict pyproject.toml.
+# Used as constraints, requirements.lock has wheels for Python 3.11 to 3.14 on amd64 and arm64; orjson has none for 3.15.
+# To check a version: uv pip compile pyproject.toml --extra all --constraints distribution/requirements.lock
+#   --only-binary :all: --python-version 3.14 --python-platform aarch64-manylinux_2_36
+# The target does not depend on $(DEV), which cannot be built while the locks contradict pyproject.toml.
 lock: ## update the lock files after a change of pyproject.toml; ARGS=--upgrade takes the newest versions
 	@echo pip | $(COMPILE) --extra all --python-platform aarch64-manylinux_2_36 -o distribution/requirements.lock
 	@echo editables | $(COMPILE) --all-extras --python-platform x86_64-manylinux_2_36 --constraints distribution/requirements.lock -o $(LOCK)
