@@ -9,6 +9,7 @@ from typing import Any, Final
 from kvagents.framework.toolbox.moved_in import HOME
 from kvagents.hass.adopted.parts import PARTS
 from kvagents.rules.home_assistant.automation import Translation
+from kvagents.rules.home_assistant.definitions import DEFAULT_HOST
 from kvagents.rules.home_assistant.house import ImportedHouse
 from kvagents.rules.home_assistant.needs import Need
 from kvagents.rules.home_assistant.scope import CALLS, KNX_EVENT, KNX_SEND
@@ -18,7 +19,8 @@ from kvhouse.importing.report import Outcome
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
 
-USUAL_URL: Final = "http://homeassistant.local:8123"
+USUAL_URL: Final = f"http://{DEFAULT_HOST}:8123"
+"""For a folder that names no port. Each release that can default to port 80 writes it to ``.storage/http``."""
 _NOT_DEVICES: Final = ("script", "scene", "update")
 """Domains whose entities are adopted only if a rule uses them."""
 
@@ -47,7 +49,8 @@ class Gaps:
     def __init__(self, draft: Draft, rules: ImportedHouse, folder: str) -> None:
         self._draft: Final = draft
         self._rules: Final = rules
-        self._url: Final = draft.source.folder.definitions.url or USUAL_URL
+        definitions = draft.source.folder.definitions
+        self._url: Final = definitions.url or definitions.default_url or USUAL_URL
         written = {path for usage in rules.usages.values() for path in usage.written}
         bound = {path: board_value(draft, path, written) for path in rules.unconnected}
         self.board_values: Final = draft.board_labels | {path: value for path, value in bound.items() if value}

@@ -16,7 +16,7 @@ from kvagents.framework.cli.storing import store
 from kvagents.framework.toolbox.adoption import element_of
 from kvagents.framework.toolbox.moved_in import REPORT, UNCONNECTED, entity_path, load_awaited
 from kvagents.hass.adopted.api import Api, Login, connected, login_for
-from kvagents.hass.adopted.config import ADOPTED, MIRRORED, TRIGGERS, read_plan
+from kvagents.hass.adopted.config import ADOPTED, EXAMPLE_URLS, MIRRORED, TRIGGERS, read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of, is_named, trigger_entries
 from kvagents.hass.adopted.gaps import Gaps, read_house, token_in_house, without_channels
 from kvagents.hass.adopted.parts import EntityState
@@ -108,7 +108,7 @@ def _server(root: Path, old: Any, url: str | None, events: Collection[str]) -> d
     if url is not None:
         entry["url"] = (url if "://" in url else f"http://{url}").rstrip("/")
     if "url" not in entry:
-        raise click.UsageError("give the address of Home Assistant, such as --url http://homeassistant.local:8123")
+        raise click.UsageError(f"give the address of Home Assistant with --url, {EXAMPLE_URLS}")
     if events:
         entry["events"] = sorted({*entry.get("events", ()), *events})
     if wrong := read_plan(Config(root, {root: entry})).problems:
@@ -119,7 +119,7 @@ def _server(root: Path, old: Any, url: str | None, events: Collection[str]) -> d
 @command(
     "adopt",
     examples=(
-        "kv hass adopt --url http://homeassistant.local:8123 --secrets secrets.yaml --area Kitchen",
+        "kv hass adopt --url http://homeassistant.local --secrets secrets.yaml --area Kitchen",
         "kv hass adopt --url http://homeassistant.local:8123 --into .",
         "kv hass adopt 'light.*' lock.front_door --dry-run",
     ),

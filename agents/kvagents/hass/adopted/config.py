@@ -36,6 +36,8 @@ from kvnode.model.sources import SOURCES, PartOf, Source
 
 SCHEMA: Final = "agent-hass-adopted"
 ADOPTED: Final = "adopted"
+EXAMPLE_URLS: Final = "such as http://homeassistant.local or http://homeassistant.local:8123"
+"""New installations of Home Assistant OS answer on port 80, and all others on 8123."""
 SERVICES: Final = "services"
 """The binding for services and events has this name below ``adopted``, so that its errors concern no entity."""
 CALLS: Final = Path(("home", "hass", "call"))
@@ -126,9 +128,7 @@ def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
     if path != config.root and "part" not in config.own(path):
         return None
     if "url" not in config.own(config.root):
-        raise AttributeProblem(
-            "url", f"give {config.root} the address of Home Assistant, such as http://homeassistant.local:8123"
-        )
+        raise AttributeProblem("url", f"give {config.root} the address of Home Assistant, {EXAMPLE_URLS}")
     server = Connection(config.root, config.own(config.root)["url"].rstrip("/"))
     if path == config.root:
         events, notify = (tuple(attributes.get(key, ())) for key in ("events", "notify"))

@@ -19,6 +19,7 @@ _LETTERS: Final = str.maketrans(
 _ONLY_LISTING: Final = ("history", "influxdb", "logbook", "logger", "lovelace", "prometheus", "recorder")
 """Integrations that name entities without depending on them."""
 GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
+DEFAULT_HOST: Final = "homeassistant.local"
 
 
 @dataclass(slots=True)
@@ -55,7 +56,9 @@ class Definitions:
     everyday: dict[str, list[str] | None] = field(default_factory=dict)
     """The persons, and the entities of devices and areas that are neither hidden nor auxiliary, with their options."""
     url: str | None = None
-    """The address of Home Assistant in its own network."""
+    """The address of Home Assistant in its own network, if its owner has entered one."""
+    default_url: str | None = None
+    """Its address under its default name, if the settings of its web server are known."""
     blueprints: dict[str, Any] = field(default_factory=dict)
     """The blueprints in use, by their path below ``blueprints``."""
     location: dict[str, Any] = field(default_factory=dict)
@@ -78,6 +81,8 @@ class Definitions:
                     self.add_person(f"person.{object_id(one['name'])}", one)
             elif domain == "homeassistant":
                 self._add_core(named)
+            elif domain == "http":
+                self.add_web_server(named)
             elif domain not in ("automation", *_ONLY_LISTING):
                 self._add_items(domain, section)
 
@@ -99,6 +104,14 @@ class Definitions:
     def moves(self, helper: str) -> bool:
         """Return True for a helper that becomes a value of this house."""
         return helper in self.helpers and helper not in self.staying
+
+    def add_web_server(self, settings: dict[str, Any]) -> None:
+        """Take the port and the scheme from the first settings that name a port."""
+        port = str(settings.get("server_port"))
+        if self.default_url is not None or not port.isdecimal():
+            return
+        scheme, usual_port = ("https", "443") if settings.get("ssl_certificate") else ("http", "80")
+        self.default_url = f"{scheme}://{DEFAULT_HOST}" + ("" if port == usual_port else f":{port}")
 
     def add_location(self, section: dict[str, Any]) -> None:
         """Take the address, the time zone and the coordinates from the core configuration."""

@@ -22,6 +22,7 @@ VERSIONS: Final = {
     "core.device_registry": (3, 4),
     "core.entity_registry": (1, 24),
     "core.config_entries": (1, 5),
+    "http": (3, 1),
     "person": (2, 1),
     "input_select": (1, 2),
 }
@@ -35,7 +36,7 @@ def read_limited(file: FilePath) -> bytes:
 
 
 def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
-    """Add the registries, helpers, groups, persons, last states and the unit system. Return the problems with files."""
+    """Add the registries, helpers, groups, persons, last states, units and the port. Return the problems with files."""
     names: dict[tuple[str, str], str] = {}
     versions: dict[str, tuple[int, int]] = {}
     areas: list[Any] = []
@@ -47,6 +48,7 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
         "core.entity_registry": partial(_add_entities, definitions, names, devices, areas, versions),
         "core.config_entries": partial(_add_groups, definitions, names),
         "core.restore_state": partial(_add_states, definitions),
+        "http": lambda data: definitions.add_web_server(data.get("stable", data)),  # version 1 has only one set
         "person": partial(_add_persons, definitions, names),
         **{domain: partial(_add_helpers, definitions, names, domain) for domain in HELPERS},
     }
