@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import signal
 import subprocess
 import sys
 from datetime import UTC, datetime
@@ -26,7 +27,8 @@ NOW = datetime(2026, 12, 18, 17, 0, tzinfo=UTC)
 
 @pytest.mark.integration
 def test_pub_and_sub(node: NodeProcess, tmp_path: Path) -> None:
-    node.start()
+    if not node.is_running:
+        node.start()
     with BrokerProcess(node, tmp_path) as broker:
         to = ("--broker", f"127.0.0.1:{broker.port}")
         assert main(["mqtt", "pub", *to, "-t", "a/kept", "-m", "x", "-r", "-q", "1"]) == 0
@@ -56,6 +58,20 @@ def test_pub_and_sub(node: NodeProcess, tmp_path: Path) -> None:
             assert sub.stdout.read() == "a/lines 1\na/lines 2\na/kept \n"
             assert sub.wait() == 0
     assert main(["mqtt", "pub", *to, "-t", "a", "-m", "x"]) == 3
+
+
+@pytest.mark.integration
+def test_ctrl_c_ends_pub_while_it_waits_for_a_line(node: NodeProcess, tmp_path: Path) -> None:
+    if not node.is_running:
+        node.start()
+    with BrokerProcess(node, tmp_path) as broker, sync.connect(node.address) as kv:
+        words = ("mqtt", "pub", "--broker", f"127.0.0.1:{broker.port}", "-t", "a", "-r", "-l")
+        command = ("env", "--default-signal=INT", sys.executable, "-m", "kvnode", *words)
+        with subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, env=environment()) as pub:
+            pub.stdin.write(b"x\n")
+            kv.wait_for("mqtt.a", timeout=60)
+            pub.send_signal(signal.SIGINT)
+            assert pub.wait(60) == 130
 
 
 def test_what_is_wrong_is_said_before_anything_is_sent(capsys: pytest.CaptureFixture[str]) -> None:

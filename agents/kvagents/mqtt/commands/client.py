@@ -165,7 +165,9 @@ async def pub(console: Console, topic: str, message: str | None, file: str | Non
 
 async def _payloads(message: str | None, file: str | None, *, lines: bool) -> AsyncIterator[bytes]:
     if lines:
-        while line := await to_thread.run_sync(sys.stdin.buffer.readline, abandon_on_cancel=True):
+        # Python aborts at its exit if a thread is still reading sys.stdin, so the thread gets a file of its own.
+        stdin = os.fdopen(sys.stdin.fileno(), "rb", closefd=False)
+        while line := await to_thread.run_sync(stdin.readline, abandon_on_cancel=True):
             yield line.rstrip(b"\r\n")
     elif file is not None:
         try:
