@@ -193,7 +193,7 @@ def test_the_house_image_runs_as_the_manual_says_and_keeps_its_state(podman: Pod
 FETCH = """
 import http.client, json, sys
 connection = http.client.HTTPConnection("app", 8099, timeout=10)
-connection.request("GET", sys.argv[1], headers=json.loads(sys.argv[2]))
+connection.request(sys.argv[1], sys.argv[2], headers=json.loads(sys.argv[3]))
 response = connection.getresponse()
 print(response.status, response.headers)
 sys.exit(response.status >= 500)
@@ -204,6 +204,16 @@ UPGRADE = {
     "Sec-WebSocket-Version": "13",
     "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA==",
 }
+INGRESS = "/api/hassio_ingress/a-B_1"
+COOKIE_PATHS = (
+    ({"X-Ingress-Path": INGRESS}, INGRESS),
+    ({"X-Forwarded-Prefix": INGRESS}, INGRESS),
+    ({"X-Forwarded-Prefix": f"/ha{INGRESS}"}, f"/ha{INGRESS}"),
+    ({"X-Ingress-Path": INGRESS, "X-Forwarded-Prefix": "/ha"}, INGRESS),  # behind a user's own proxy
+    ({"X-Forwarded-Prefix": "/ha"}, "/api/hassio_ingress"),
+    ({"X-Forwarded-Prefix": f"{INGRESS}; Domain=example"}, "/api/hassio_ingress"),
+    ({"X-Ingress-Path": f"{INGRESS}; Domain=example"}, "/api/hassio_ingress"),
+)
 
 
 def test_the_app_serves_its_page_and_joins_a_secured_cluster(podman: Podman, tmp_path: Path) -> None:
@@ -223,9 +233,9 @@ def test_the_app_serves_its_page_and_joins_a_secured_cluster(podman: Podman, tmp
     start("--name=app", f"--volume={data}:/data", "app")
     attic, app = (partial(podman, "exec", name, "sh", "-ec") for name in ("attic", "app"))
 
-    def fetch(source: str, path: str, **headers: str) -> str:
+    def fetch(source: str, path: str, method: str = "GET", **headers: str) -> str:
         sent = {"Host": "ha.example:8123", "X-Forwarded-Host": "ha.example:8123"} | headers
-        return podman("exec", source, "python", "-c", FETCH, path, json.dumps(sent))
+        return podman("exec", source, "python", "-c", FETCH, method, path, json.dumps(sent))
 
     try:
         page = eventually(fetch, "attic", "/")
@@ -234,6 +244,9 @@ def test_the_app_serves_its_page_and_joins_a_secured_cluster(podman: Podman, tmp
         assert fetch("app", "/").startswith("403")
         assert fetch("attic", "/", Origin="http://other.example").startswith("403")
         assert fetch("attic", "/api/v1/socket", Origin="http://ha.example:8123", **UPGRADE).startswith("101")
+        for headers, path in COOKIE_PATHS:
+            assert f"Path={path}/\n" in fetch("attic", "/api/v1/session", "DELETE", **headers)
+        assert fetch("app", "/", **{"X-Forwarded-Prefix": INGRESS}).startswith("403")
         app("kv set home.temp 21.5")
 
         attic("kv cluster secure --yes")
