@@ -79,7 +79,8 @@ RUN apt-get update \
 COPY --from=build-home-assistant /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
 COPY distribution/home_assistant/*.py distribution/home_assistant/ingress.conf /app/
-ENTRYPOINT ["/opt/kvnode/bin/python", "/app/run.py"]
+WORKDIR /
+ENTRYPOINT ["/opt/kvnode/bin/python", "-m", "app.run"]
 
 FROM base AS house
 COPY --from=build-agent /opt/kvnode /opt/kvnode

@@ -5,7 +5,10 @@ description: A kvnode host with its MQTT broker and web page
 arch: [aarch64, amd64]
 startup: services
 timeout: 60
-backup: cold
+# The app keeps running during a backup; state.py explains these.
+backup: hot
+backup_pre: /opt/kvnode/bin/python -m app.state
+backup_exclude: [kvnode-live, kvnode/mqtt]
 discovery: [mqtt]
 services: ["mqtt:provide"]
 ingress: true

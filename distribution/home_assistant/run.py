@@ -17,18 +17,18 @@ from pathlib import Path
 from typing import Any, Final
 
 from kvagents.mqtt.passwords import SALT_BYTES, Hash, name_problem, password_file
-from kvhouse.runtime.supervisor import Program, Supervisor, external, kv
+from kvhouse.runtime.supervisor import Program, Supervisor, external, kv, reporting
 from kvnode.cli.errors import CliError
 from kvnode.data.system.private_files import write_private
 
-KV: Final = (sys.executable, "-m", "kvnode")
-DATA: Final = Path("/data")
-UID: Final = 990
-SOCKET: Final = "/run/kvnode/node.sock"
+from .state import BROKER, DATA, KV, NODE, SOCKET, UID, State, become_user
+
 NODE_PORT: Final = 27590
 MQTT_PORT: Final = 1883
 OWN_USERS: Final = ("homeassistant", "addons")
 TIMEOUT_S: Final = 10.0
+CATCH_UP_S: Final = 60
+"""The longest that the broker waits for the node to catch up with its peers."""
 PRE_HASHED: Final = "PBKDF2$sha512$"
 """The start of a hash from the Mosquitto app's ``pw``. The rest is as in a password file."""
 REPLACED: Final = "replaced-mosquitto"
@@ -122,8 +122,9 @@ def announce(supervisor: str, token: str, passwords: Mapping[str, str]) -> None:
                 print(f"kvnode: cannot announce the broker at {path}: {error}", file=sys.stderr)
 
 
-def serve(folder: Path, options: Mapping[str, Any], token: str | None) -> None:
+def serve(state: State, options: Mapping[str, Any], token: str | None) -> None:
     """Run all programs as ``kv up`` does, until a signal stops them. Raises CliError if one cannot start."""
+    folder = state.live
     passwords = write_logins(folder, options["logins"])
     peers = [f"--peer={peer}" for peer in options["peers"]]
     node = f"--node=unix:{SOCKET}"
@@ -132,17 +133,20 @@ def serve(folder: Path, options: Mapping[str, Any], token: str | None) -> None:
         def start(name: str, stage: int, *words: str) -> Program:
             return supervisor.start(Program(name, kv(words), stage))
 
-        settings = (f"--name={options['name']}", f"--data={folder}/node", f"--socket={SOCKET}", "--log-format=text")
+        settings = (f"--name={options['name']}", f"--data={folder / NODE}", f"--socket={SOCKET}", "--log-format=text")
         supervisor.wait_until(start("node", 0, "node", "run", *settings, *peers), partial(_listens, NODE_PORT))
-        code = None if (folder / "node/key.pem").exists() else options.get("join_code")
+        code = None if (folder / NODE / "key.pem").exists() else options.get("join_code")
         if code and not _kv("node", "join", node, *peers, secret=code):
             sys.exit("kvnode: could not join. A code works only while kv cluster invite is waiting.")
+        # A restored store has old retained messages, such as a command to open a gate that has been closed since.
+        waiting = kv(("wait", "--current", node, f"--timeout={CATCH_UP_S}"))
+        supervisor.finish(supervisor.start(Program("wait", waiting, 1, runs_once=True)))
         direction = options.get("mosquitto")
         hand_over(folder, direction, other_broker("supervisor", token))
         if direction == "restore":
             print("kvnode: the option Mosquitto is set to restore, so this app stops", flush=True)
             return
-        files = (f"--users={folder}/users", f"--data={folder}/mqtt")
+        files = (f"--users={folder}/users", f"--data={folder / BROKER}")
         broker = start("broker", 1, "mqtt", "serve", node, f"--listen=0.0.0.0:{MQTT_PORT}", *files)
         start("web", 1, "web", node)
         start("hass/house", 2, "agent", "run", "hass", "house", node, f"--data={folder}/hass")
@@ -151,6 +155,8 @@ def serve(folder: Path, options: Mapping[str, Any], token: str | None) -> None:
         supervisor.wait_until(broker, partial(_listens, MQTT_PORT))
         if token:
             announce("supervisor", token, passwords)
+        first_copy = partial(reporting, partial(state.save_copy, SOCKET, only_first=True))
+        supervisor.start(Program("copy", first_copy, 3, runs_once=True))
         supervisor.keep_running()
 
 
@@ -167,17 +173,13 @@ def _listens(port: int) -> bool:
 def main() -> None:
     """Read the options as root, then run everything as an ordinary user."""
     options = json.loads((DATA / "options.json").read_text(encoding="utf-8"))
-    folder = DATA / "kvnode"
-    folder.mkdir(mode=0o700, exist_ok=True)
-    for path in (folder, *folder.rglob("*")):  # a restored backup may belong to root
-        os.lchown(path, UID, UID)
-    os.setgroups([])
-    os.setgid(UID)
-    os.setuid(UID)
-    os.environ["HOME"] = str(folder)
+    state = State(DATA)
+    state.give_to(UID)
+    become_user(state.live)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     try:
-        serve(folder, options, os.environ.pop("SUPERVISOR_TOKEN", None))
+        with state.in_use():
+            serve(state, options, os.environ.pop("SUPERVISOR_TOKEN", None))
     except CliError as error:
         sys.exit(f"kvnode: {error}")
 
