@@ -9,7 +9,7 @@ from typing import Final
 
 from bench.server import Missing
 from tests.agents.hass.proof.install import CACHE
-from tests.package.conftest import small_debian
+from tests.package.debian import small_debian
 from tests.package.podman import BASE, Podman, eventually
 
 _GROUPS: Final = Path("/sys/fs/cgroup")

@@ -11,25 +11,9 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, run
+from tests.package.debian import Debian
 from tests.package.hosts import new_host  # noqa: F401  # a fixture
-from tests.package.podman import BASE, Podman
-
-
-def small_debian() -> Path:
-    """Debian 12 with systemd and the package's dependencies, without pip. It trusts the same CAs as this machine."""
-    archive = ROOT / "build/debian-12.tar"
-    if not archive.exists():
-        archive.parent.mkdir(exist_ok=True)
-        hooks = (
-            "sync-in /usr/local/share/ca-certificates /usr/local/share/ca-certificates",
-            'chroot "$1" update-ca-certificates',
-            r'printf "[global]\ncert = /etc/ssl/certs/ca-certificates.crt\n" > "$1/etc/pip.conf"',
-        )
-        options = ("--variant=apt", "--include=ca-certificates,python3.11,systemd,tzdata")
-        partial = archive.with_stem("partial")
-        run("mmdebstrap", *options, *(f"--customize-hook={hook}" for hook in hooks), "bookworm", partial)
-        partial.rename(archive)
-    return archive
+from tests.package.podman import Podman
 
 
 @pytest.fixture(scope="session")
@@ -39,8 +23,7 @@ def podman() -> Iterator[Podman]:
     with subprocess.Popen(["unshare", "--net", "sh", "-c", "ip link set lo up; echo; cat"], **_PIPES) as namespace:
         namespace.stdout.readline()
         engine = Podman(ROOT.joinpath("build/podman").resolve(), namespace.pid)  # its store remembers the path
-        if not engine("images", "--quiet", "--filter", f"reference={BASE}"):
-            engine("import", "--change", f"ENV PATH={_PATH}", small_debian(), BASE)
+        Debian(engine, "12").import_image()
         try:
             yield engine
         finally:
@@ -49,7 +32,12 @@ def podman() -> Iterator[Podman]:
 
 
 _PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+@pytest.fixture(scope="module")
+def debian(podman: Podman) -> Debian:
+    """The release that the package's proofs run on. test_debian_13.py replaces it."""
+    return Debian(podman, "12")
 
 
 @pytest.fixture(scope="session")

@@ -100,12 +100,12 @@ def eventually(command: Callable[..., str], *words: str, timeout_s: float = 120)
         time.sleep(1)
 
 
-def image_with(podman: Podman, folder: Path, *packages: str) -> str:
+def image_with(podman: Podman, folder: Path, *packages: str, base: str = BASE) -> str:
     """Build the base image with more of Debian's packages, and return its name."""
-    name = "-".join(["with", *packages])
+    name = "-".join([base.rpartition(":")[2], "with", *packages])
     (context := folder / name).mkdir()
     install = f"apt-get update && apt-get install -y --no-install-recommends {' '.join(packages)}"
-    (context / "Dockerfile").write_text(f"FROM {BASE}\nRUN {install}\n")
+    (context / "Dockerfile").write_text(f"FROM {base}\nRUN {install}\n")
     podman.build(name, context)
     return name
 

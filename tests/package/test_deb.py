@@ -13,7 +13,8 @@ import pytest
 
 from distribution.commands import ROOT, BuildError, build_python, run, source_date
 from distribution.deb import Target, build_deb
-from tests.package.podman import BASE, PROOF, Podman, eventually
+from tests.package.debian import Debian
+from tests.package.podman import PROOF, eventually
 
 pytestmark = PROOF
 
@@ -30,19 +31,30 @@ def wheel_with_version(source: Path, version: str, out: Path) -> Path:
 
 
 @cache
-def later_package(dist: Path, version: str = "99.0.0") -> Path:
+def later_package(dist: Path, version: str = "99.0.0", target: Target | None = None) -> Path:
     """Build the same code with a later version."""
     folder = dist / version
     folder.mkdir(exist_ok=True)
     run("tar", "--extract", "--file", next(dist.glob("*[0-9].tar.gz")), cwd=folder)
     wheel = wheel_with_version(next(folder.glob("kvnode-*")), version, folder)
-    return build_deb(wheel, native(), folder, source_date(ROOT))
+    return build_deb(wheel, target or native(), folder, source_date(ROOT))
 
 
-def copy_packages(dist: Path, folder: Path) -> None:
+@cache
+def first_package(dist: Path, target: Target) -> Path:
+    """Return the package from `dist`, or build one from its wheel for another release."""
+    if target == native():
+        return next(dist.glob("*.deb"))
+    folder = dist / f"debian-{target.release}"
+    folder.mkdir()
+    return build_deb(next(dist.glob("*.whl")), target, folder, source_date(ROOT))
+
+
+def copy_packages(dist: Path, folder: Path, target: Target | None = None) -> None:
     """Provide first.deb, and the same code with version 99.0.0 as later.deb."""
-    shutil.copy(next(dist.glob("*.deb")), folder / "first.deb")
-    shutil.copy(later_package(dist), folder / "later.deb")
+    target = target or native()
+    shutil.copy(first_package(dist, target), folder / "first.deb")
+    shutil.copy(later_package(dist, target=target), folder / "later.deb")
 
 
 def test_a_second_build_has_the_same_checksums(dist: Path, tmp_path: Path) -> None:
@@ -51,12 +63,9 @@ def test_a_second_build_has_the_same_checksums(dist: Path, tmp_path: Path) -> No
     assert run("sha256sum", "--check", "--ignore-missing", dist / "SHA256SUMS", cwd=tmp_path).count("OK") == 3
 
 
-def test_install_extend_upgrade_and_remove(podman: Podman, dist: Path, tmp_path: Path) -> None:
-    copy_packages(dist, tmp_path)
-    # systemd needs SYS_ADMIN to set up the sandboxes of our services.
-    options = ("--detach", "--network=none", "--systemd=always", "--cap-add=SYS_ADMIN", f"--volume={tmp_path}:/mnt")
-    sh = partial(podman, "exec", podman("run", *options, BASE, "/lib/systemd/systemd"), "sh", "-ec")
-    eventually(sh, "systemctl is-active multi-user.target")
+def test_install_extend_upgrade_and_remove(debian: Debian, dist: Path, tmp_path: Path) -> None:
+    copy_packages(dist, tmp_path, debian.target)
+    sh = partial(debian.podman, "exec", debian.boot(debian.image, tmp_path), "sh", "-ec")
 
     with pytest.raises(BuildError, match="installation made with pip"):
         sh("mkdir /opt/kvnode; touch /opt/kvnode/pyvenv.cfg; dpkg -i /mnt/first.deb")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.package.debian import Debian
 from tests.package.podman import PROOF, Podman, eventually, image_with
 from tests.package.test_deb import copy_packages
 
@@ -54,17 +55,17 @@ class Machine:
 
 
 @pytest.fixture(scope="module")
-def installed(podman: Podman, dist: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+def installed(debian: Debian, dist: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+    podman = debian.podman
     folder = tmp_path_factory.mktemp("helper")
-    image = image_with(podman, folder, "sudo", "cron", "openssh-server", "libpam-systemd", "dbus", "procps")
-    copy_packages(dist, folder)
+    packages = ("sudo", "cron", "openssh-server", "libpam-systemd", "dbus", "procps")
+    image = image_with(podman, folder, *packages, base=debian.image)
+    copy_packages(dist, folder, debian.target)
     (folder / "is-warm").write_text(IS_WARM)
     (folder / "warm-up").write_text(WARM_UP)
-    rights = "--cap-add=SYS_ADMIN,AUDIT_WRITE,AUDIT_CONTROL"  # for the sandboxes of services, and for logins
-    options = ("--detach", "--network=none", "--systemd=always", rights, f"--volume={folder}:/mnt")
-    container = podman("run", *options, image, "/lib/systemd/systemd")
+    container = debian.boot(image, folder)
     machine = Machine(podman, container)
-    eventually(machine, "systemctl is-active multi-user.target ssh cron")
+    eventually(machine, "systemctl is-active ssh cron")
     machine(SET_UP)
     yield machine
     podman("rm", "--force", "--time=0", container)

@@ -15,11 +15,11 @@ import pytest
 
 from distribution.commands import ROOT, run, source_date
 from distribution.deb import MACHINES, PYTHON_MINOR, Target, build_deb
+from tests.package.debian import SUITES
 from tests.package.podman import PROOF, Podman, eventually
 
 pytestmark = [*PROOF, pytest.mark.needs("qemu-aarch64-static")]
 
-SUITES = {"12": "bookworm", "13": "trixie"}
 CPUS = {"amd64": "max", "arm64": "cortex-a72"}  # that of the Raspberry Pi 4
 IMPORT_AGENTS = """
 import importlib, pkgutil, platform, kvagents
