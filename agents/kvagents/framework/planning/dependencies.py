@@ -35,7 +35,7 @@ class Dependency:
     @property
     def has_condition(self) -> bool:
         """False for an item that only cancels the dependencies of a shared attribute."""
-        return bool(self.in_force or self.beside or self.excluded or self.is_for_root)
+        return any((self.in_force, self.beside, self.excluded, self.is_for_root))
 
     def describe(self, quote: str = "") -> str:
         """Say where the attributes apply, as in "applies only with src". Each term is put between two `quote`."""

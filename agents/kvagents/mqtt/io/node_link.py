@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 import anyio
@@ -14,6 +15,7 @@ from kvagents.mqtt.tree.demand import ALWAYS
 from kvagents.mqtt.tree.node import LazyWrites, Then, WriteResult
 from kvnode.client import AckTimeout, CasFailed, Client, Del, KvError, Put, Unavailable
 from kvnode.client.api import round_trip
+from kvnode.client.waiting import until_current
 from kvnode.core.path import Path
 from kvnode.data.lateness import delayed
 
@@ -30,6 +32,8 @@ CALLS: Final = 64
 WRITE_TIMEOUT_S: Final = 30.0
 CATCH_UP_S: Final = 1.0
 """How long a node that is behind may keep the broker waiting. No retained message is delivered meanwhile."""
+FIRST_CATCH_UP_S: Final = 5.0
+"""The same at the broker's start, when the node may have yet to meet its peers."""
 
 
 class _Write(NamedTuple):
@@ -86,6 +90,7 @@ class NodeLink:
             tasks.start_soon(self._watch_link)
             for _ in range(CALLS):
                 tasks.start_soon(self._work)
+            await self._await_catch_up()
             await self._follow()
 
     # -- from the node -----------------------------------------------------------------------------------------
@@ -113,6 +118,11 @@ class NodeLink:
         for job in jobs:
             if isinstance(job, _Write):
                 job.then(WriteResult.LOST, "")
+
+    async def _await_catch_up(self) -> None:
+        """Give a node that was off or restored time to catch up. It may retain a command that is long out of date."""
+        with anyio.move_on_after(FIRST_CATCH_UP_S), suppress(KvError):
+            await until_current(self._kv)
 
     async def _follow(self) -> None:
         async with self._stream as stream:
