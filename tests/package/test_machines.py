@@ -386,6 +386,8 @@ def restart_an_engine(site: Site) -> None:
     site.toggle_relay(standby)
     active.machine.start_engine()
     site.toggle_relay(active)
+    # Docker checks each container only every ten seconds.
+    eventually(active.machine.sh, 'test -z "$(docker ps --quiet --filter health=starting)"')
 
 
 def lose_a_disk(site: Site) -> None:

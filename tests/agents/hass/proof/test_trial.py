@@ -254,7 +254,9 @@ def act_once_after_the_hand_over(both: TwoControllers) -> None:
     assert both.our_writes() == []
     for number in range(1, 21):
         both.play(number)
-        assert len(both.our_writes()) == sum(WRITES.get(n + 1, 1) for n in range(number)), both.our_writes()
+        expected = sum(WRITES.get(n + 1, 1) for n in range(number))
+        both.hass.until(lambda expected=expected: len(both.our_writes()) >= expected)  # its log lags behind its states
+        assert len(both.our_writes()) == expected, both.our_writes()
     assert both.automations() == before
 
 
