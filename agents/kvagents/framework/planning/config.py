@@ -32,6 +32,8 @@ class Problem:
     key: str | None = None
     code: str = "config"
     is_warning: bool = False
+    is_disabling: bool = False
+    """True for a warning that keeps something from acting. A running agent reports it as an error."""
 
     def __str__(self) -> str:
         where = str(self.path) if self.key is None else f"{self.path}: {self.key}"

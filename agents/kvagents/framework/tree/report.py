@@ -391,7 +391,8 @@ class Report(Watcher):
             current.setdefault(problem.path, problem)
         for path, problem in current.items():
             if self._problems.get(path) != problem:
-                severity = Severity.WARNING if problem.is_warning else Severity.ERROR
+                is_advice = problem.is_warning and not problem.is_disabling
+                severity = Severity.WARNING if is_advice else Severity.ERROR
                 self.failed(path, problem.code, str(problem), severity, owner=CONFIGURATION)
         inherited = {record.path for record in self._unowned() if _is_about_configuration(record)}
         fixed = (self._problems.keys() | inherited) - current.keys()

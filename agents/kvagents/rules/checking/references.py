@@ -60,13 +60,14 @@ class References:
         for path in self._missing(rule):
             place = rule.path / rule.undeclared[path]
             if mistake := self._catalogue.unknown_part(path):
-                yield Problem(place, mistake, code=UNMATCHED, is_warning=path not in written)
+                yield Problem(place, mistake, code=UNMATCHED, is_warning=path not in written, is_disabling=True)
             elif path in unprovided:
-                yield Problem(place, f"nothing provides {path}{self._hint(path)}", code=UNPROVIDED, is_warning=True)
+                message = f"nothing provides {path}{self._hint(path)}"
+                yield Problem(place, message, code=UNPROVIDED, is_warning=True, is_disabling=True)
         for key, steps in (("do", rule.do), ("else", rule.otherwise)):
             for send in (act for step in steps for act in step.acts if isinstance(act, Send)):
                 for code, message in self._undelivered(send):
-                    yield Problem(rule.path / key, message, code=code, is_warning=True)
+                    yield Problem(rule.path / key, message, code=code, is_warning=True, is_disabling=code != UNUSED)
 
     def _missing(self, rule: Rule) -> list[Path]:
         return [path for path in rule.undeclared if not self._is_between_rules(path)]

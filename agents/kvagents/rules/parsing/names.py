@@ -381,7 +381,10 @@ class Names:
 
     def _warn_if_never_true(self, key: str, expression: Expression) -> None:
         for mistake in never_true(expression, expression.used.difference(self.inputs)):
-            self.warnings.append(Problem(self._path / key, self._as_written(mistake), code=NEVER_TRUE, is_warning=True))
+            message = self._as_written(mistake)
+            self.warnings.append(
+                Problem(self._path / key, message, code=NEVER_TRUE, is_warning=True, is_disabling=True)
+            )
 
     def _as_written(self, message: str) -> str:
         """Put the calls of functions of the past back into a message."""
