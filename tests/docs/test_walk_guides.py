@@ -164,9 +164,9 @@ def test_automate(open_page: Callable[[str], Walk]) -> None:
     host.type("kv apply house", "--yes")
     host.run("kv set home.hall.lux 5; kv set home.hall.motion true")
     host.until("kv get home.hall.lamp", "^true$")
-    host.until(walk.adapt("kv why home.hall.lamp"), "motion")
-    host.until(walk.adapt("kv rules trace hall"), "motion")
-    host.type("kv plan house --since 7d")
+    host.until("kv why home.hall.lamp", "motion")
+    host.until("kv rules trace hall", "motion")
+    host.run("kv plan house --since 7d")
 
 
 def test_home_assistant(open_page: Callable[[str], Walk]) -> None:
