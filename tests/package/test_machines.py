@@ -387,7 +387,7 @@ def restart_an_engine(site: Site) -> None:
     active.machine.start_engine()
     site.toggle_relay(active)
     # Docker checks each container only every ten seconds.
-    eventually(active.machine.sh, 'test -z "$(docker ps --quiet --filter health=starting)"')
+    until(lambda: not active.machine.sh("docker ps --quiet --filter health=starting").strip(), "Docker's checks")
 
 
 def lose_a_disk(site: Site) -> None:
