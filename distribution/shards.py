@@ -59,7 +59,7 @@ class Result:
     minutes: float | None = None
     """The time that it took, including the runs that it has resumed."""
     covered: dict[str, str] = field(default_factory=dict)
-    """What `checksums` returned for it."""
+    """The checksums of the paths that the shard covered in this run."""
     attempts: list[str] = field(default_factory=list)
     """The commit and the outcome of each run since that release, ending with this one."""
 
