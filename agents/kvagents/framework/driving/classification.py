@@ -72,6 +72,8 @@ def _on_its_travel(part: PartState, now: float) -> Origin | None:
     profile = part.traits.profile
     if travel is None or now >= travel.until or not is_number(value):
         return None
+    if _answers_earlier_write(part) and not profile.is_door:  # a gateway announces each target
+        return Origin.ANSWER
     if travel.nearest is None:
         return Origin.PROGRESS
     if (value - travel.end) * (travel.nearest - travel.end) < 0:  # it has passed the end
@@ -89,13 +91,17 @@ def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
     reports = part.reports
     profile = part.traits.profile
     elapsed_s = now - reports.expected_since
-    if part.delivery is not None and profile.is_close(part.delivery.overtakes, reports.value):
+    if _answers_earlier_write(part):
         return Origin.ANSWER
     if not (is_number(reports.value) and is_number(before) and is_number(reports.expected)):
         return Origin.ANSWER if elapsed_s < max(SETTLE_S, profile.timeout_s) else None
     if is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, profile.asleep_s):
         return Origin.PROGRESS
     return Origin.ANSWER if elapsed_s < SETTLE_S or _is_being_searched(part, now) else None
+
+
+def _answers_earlier_write(part: PartState) -> bool:
+    return part.delivery is not None and part.traits.profile.is_close(part.delivery.overtakes, part.reports.value)
 
 
 def _is_being_searched(part: PartState, now: float) -> bool:

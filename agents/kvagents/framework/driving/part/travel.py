@@ -10,6 +10,8 @@ from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.planning.profiles import TRAVEL_S, USUAL_TRAVEL_S, Profile
 
 _WHOLE_WAY: Final = 100
+_ANNOUNCE_S: Final = 10.0
+"""Zigbee2MQTT reports the end once a motor has acknowledged the command, and waits this long for that."""
 
 
 @dataclass(eq=False, slots=True)
@@ -22,14 +24,20 @@ class Travel:
     until: float
     nearest: Any
     """The position nearest to the end that the motor has reported on its way."""
-    has_moved: bool = False
+    step: float = 0
+    """The distance from the position before to `nearest`."""
     is_announced: bool = False
     """True if a gateway has reported the end before the motor could be there."""
+
+    @property
+    def has_moved(self) -> bool:
+        """True once the motor has come closer to the end."""
+        return self.step > 0
 
     def on_progress(self, position: Any, now: float) -> None:
         """Take a position on the way, and give the motor more time."""
         if self.nearest is not None and is_closer(position, self.nearest, self.end):
-            self.has_moved = True
+            self.step = abs(position - self.nearest)
             self.nearest = position
         elif not self.has_moved:
             self.nearest = position
@@ -37,10 +45,12 @@ class Travel:
 
     def on_end_reported(self, now: float, profile: Profile) -> bool:
         """Return True if the motor has arrived. Zigbee2MQTT reports the end before a motor has even started."""
-        is_well_under_way = self.has_moved
-        if self.has_moved and self.start is not None and not profile.is_door:
-            is_well_under_way = is_closer(self.end, self.start, self.nearest)  # a first step may be the last command's
-        if is_well_under_way or now >= self.begun + SETTLE_S:
+        if profile.is_door:  # a contact reports no steps
+            has_arrived = self.has_moved or now >= self.begun + SETTLE_S
+        else:  # the steps so far may be those of the last command
+            is_next_step = self.has_moved and abs(self.end - self.nearest) <= self.step
+            has_arrived = is_next_step or now >= self.begun + _ANNOUNCE_S
+        if has_arrived:
             return True
         self.is_announced = True
         self.until = self.begun + min(usual_s(self.start, self.end), profile.timeout_s or math.inf)

@@ -47,6 +47,37 @@ def test_a_blind_whose_target_is_reported_at_once_keeps_its_hold(way):
     assert (blind.decision().by, blind.outcome(), blind.written, blind.errors) == ("eva", "done", [20], {})
 
 
+@pytest.mark.parametrize("lag_s", [5, 8])
+def test_a_blind_whose_target_is_announced_over_a_slow_radio_keeps_its_hold(lag_s):
+    blind = motor()
+    blind.command(HOLD, on=20)
+    blind.run(lag_s)
+    travels(blind, 20, 60, 20, every_s=9)
+    blind.wish(on=0)
+    blind.run(600)
+    assert (blind.decision().by, blind.written, blind.errors) == ("eva", [20], {})
+
+
+@pytest.mark.parametrize("way", [(20, 5, 90, 50, 10, 5), (90, 80, 70, 60, 50, 40, 30, 5, 20, 10, 5)])
+def test_a_blind_that_gets_a_second_target_keeps_its_hold(way):
+    blind = motor()
+    blind.command(on=20)
+    blind.command(HOLD, on=5)
+    travels(blind, *way, every_s=1)
+    blind.wish(on=100)
+    blind.run(600)
+    assert (blind.decision().by, blind.written, blind.errors) == ("eva", [20, 5], {})
+
+
+def test_a_person_may_move_a_blind_that_has_reported_only_its_arrival():
+    blind = motor()
+    blind.command(HOLD, on=20)
+    blind.run(12)
+    travels(blind, 20, 60)
+    blind.run(600)
+    assert (blind.decision().by, blind.decision().hold, blind.written, blind.errors) == ("device", None, [20], {})
+
+
 def test_a_slow_blind_keeps_its_hold():
     blind = motor()
     blind.command(HOLD, on=0)
