@@ -66,6 +66,24 @@ def test_an_exception_is_announced_only_once_it_holds(home):
     assert "by configuring an agent" in home.kv("grant children write '#' --except home.hall.lock").err
 
 
+def test_a_new_password_does_not_widen_home_assistants_narrowed_login(home):
+    lock, heater = home.things["lock"], home.things["heater"]
+    login = "mqtt login homeassistant --user hub --format json"
+    for _ in range(2):
+        assert "keeps its present rights" not in home.kv(login).err
+        assert home.may("hub", "write", lock.path).startswith("yes")
+    home.kv("revoke hub")
+    home.kv("grant hub read 'home.#'")
+    home.kv("grant hub write 'home.attic.#'")
+    made = home.kv(login)
+    home.tokens["hub"] = json.loads(made.out)["password"]
+    assert not home.by_http("hub", lock.path, False)
+    assert "hub keeps its present rights" in made.err
+    moves = heater.moves
+    assert home.by_http("hub", heater.path, True)
+    home.settle(heater, moves + 1)
+
+
 def test_a_barred_adult_locks_the_door_by_a_scene_but_opens_it_in_no_way(home):
     lock = home.things["lock"]
     home.invite("eva")

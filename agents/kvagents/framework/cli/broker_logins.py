@@ -67,6 +67,8 @@ class BrokerLogin(NamedTuple):
     label: str
     settings: str
     is_local: bool
+    keeps_rights: bool
+    """True if the user had other rights than the whole tree, and has not been given that."""
 
 
 async def login_policies(client: Client) -> dict[str, LoginPolicy]:
@@ -96,12 +98,12 @@ async def make_login(
 ) -> BrokerLogin:
     """Give `user` a new password, and the rights on a program's topics and on the patterns in `more`.
 
-    Home Assistant gets the whole tree instead, except ``agent`` and ``@``.
+    Home Assistant gets the whole tree instead, except ``agent`` and ``@``, unless its user has rights already.
 
     Without `user`, the login is named after the program. Raises Refused if the broker would not admit it.
     """
     from kvnode.security.logins import new_token
-    from kvnode.security.statements import LOGIN, USER
+    from kvnode.security.statements import GRANT, LOGIN, USER
 
     user = await _usable_name(client, program, user)
     topics = PROGRAMS[program].topics
@@ -111,7 +113,11 @@ async def make_login(
         statuses = {row.path: row.value async for row in rows}
     if admin.trust.value(USER, user) is None:
         await admin.change(USER, user, {})
-    await admin.grant(user, [[*rule, mode] for mode in ("read", "write")])
+    rules = [[*rule, mode] for mode in ("read", "write")]
+    present = (admin.trust.value(GRANT, user) or {}).get("rules", ())
+    keeps_rights = topics is None and bool(present) and not all(one in present for one in rules)
+    if not keeps_rights:
+        await admin.grant(user, rules)
     label = next(f"mqtt-{n}" for n in count(1) if admin.trust.value(LOGIN, f"{user}.mqtt-{n}") is None)
     password, login = new_token()
     await admin.change(LOGIN, f"{user}.{label}", login if tls else login | {"clear": True})
@@ -125,4 +131,4 @@ async def make_login(
     fields = {"host": host, "port": address.port, "user": user, "password": password}
     settings = PROGRAMS[program].settings.format(**fields, tls="on" if tls else "off (the app starts with it on)")
     settings = settings.replace("mqtt://", "mqtts://" if tls else "mqtt://")
-    return BrokerLogin(fields, label, settings, address.is_loopback)
+    return BrokerLogin(fields, label, settings, address.is_loopback, keeps_rights)

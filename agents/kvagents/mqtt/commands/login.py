@@ -27,8 +27,8 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     the earlier ones stay valid.
 
     The login for homeassistant may read and write the whole tree, except for agent and the system tree @. It can
-    therefore switch every device, including locks and doors. Each of the others gets only the topics of its program,
-    and those of --topic.
+    therefore switch every device, including locks and doors. If its user has rights already, they stay as they are.
+    Each of the others gets only the topics of its program, and those of --topic.
     """
     from kvagents.mqtt.tree.paths import path_of
     from kvnode.cli.arguments.rows import check_names
@@ -45,6 +45,8 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     async with administering(console) as (link, admin):
         made = await make_login(admin, link.client, program, user, patterns, tls=tls)
     console.answer(made.fields | {"login": made.label}, made.settings)
+    if made.keeps_rights:
+        click.echo(f"{made.fields['user']} keeps its present rights, which kv user list shows", err=True)
     if made.is_local:
         way = 'set broker: {listen: "[::]:1883"}'
         if Installation.of_this_host().outside_house:
