@@ -53,7 +53,7 @@ class Travel:
         if has_arrived:
             return True
         self.is_announced = True
-        self.until = self.begun + min(usual_s(self.start, self.end), profile.timeout_s or math.inf)
+        self.until = now + min(usual_s(self.start, self.end), profile.timeout_s or math.inf)
         return False
 
 

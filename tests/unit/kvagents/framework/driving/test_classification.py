@@ -164,7 +164,7 @@ def test_a_travel_begins_where_the_motor_is_known_to_be():
     unread.reports.on_accepted(30, None, is_read=False)
     expect(unread, 80, UNKNOWN, 100)
     assert (unread.reports.travel.start, unread.reports.travel.until) == (30, 130)
-    for now, start in [(159, 0), (160, 100)]:
+    for now, start in [(160, 0), (161, 100)]:
         blind = announced(BLIND, 0, 100)
         expect(blind, 50, UNKNOWN, now)
         assert blind.reports.travel.start == start

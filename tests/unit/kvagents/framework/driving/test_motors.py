@@ -58,6 +58,14 @@ def test_a_blind_whose_target_is_announced_over_a_slow_radio_keeps_its_hold(lag_
     assert (blind.decision().by, blind.written, blind.errors) == ("eva", [20], {})
 
 
+def test_the_time_for_a_short_travel_begins_with_its_announcement():
+    blind = motor()
+    blind.command(HOLD, on=90)
+    blind.run(5)
+    travels(blind, 90, 95, 90)
+    assert (blind.decision().by, blind.errors) == ("eva", {})
+
+
 @pytest.mark.parametrize("way", [(20, 5, 90, 50, 10, 5), (90, 80, 70, 60, 50, 40, 30, 5, 20, 10, 5)])
 def test_a_blind_that_gets_a_second_target_keeps_its_hold(way):
     blind = motor()
