@@ -32,7 +32,10 @@ async def test_the_inverter_is_released_between_any_two_writers(size):
             return world.start(Ems(), f"rival{node}", node)
 
         home.plant.set = record
-        local, *_ = map(start_rival, range(size - 1))
+        local = start_rival(0)
+        for node in range(1, size - 1):
+            await anyio.sleep(0.25)  # of two setpoints with the very same time, the inverter's agent sees only one
+            start_rival(node)
         for kept in itertools.product((False, True), repeat=len(links)):
             world.link(itertools.compress(links, kept))
             await anyio.sleep(47)
