@@ -68,12 +68,12 @@ class Walk:
         for name, text in {"local.conf": CONF, "acl": ACL, "lamp.sh": LAMP, "dusk.yaml": RULE}.items():
             (shared / name).write_text(text)
         shared.chmod(0o777)
+        self.devices = Host(podman, "devices", shared, with_mosquitto)
         attic = self.new_disk("attic", with_mosquitto)
         self.give_first_address()
         attic("cd /etc/mosquitto; cp /mnt/local.conf conf.d; cp /mnt/acl .; touch passwd")
         attic("for user in hass zigbee2mqtt; do mosquitto_passwd -b /etc/mosquitto/passwd $user old-$user; done")
         attic("chown -R mosquitto /etc/mosquitto; systemctl enable mosquitto; systemctl restart mosquitto")
-        self.devices = Host(podman, "devices", shared, with_mosquitto)
         announcement = shlex.quote(json.dumps(ANNOUNCEMENT))
         eventually(self.devices, f"mosquitto_pub {GATEWAY} -r -t homeassistant/switch/lamp/config -m {announcement}")
         self.devices("setsid sh /mnt/lamp.sh >/dev/null 2>&1 &")
@@ -93,6 +93,8 @@ class Walk:
             "route add default via 10.77.0.1",
         ):
             self.hosts["attic"].ip(words)
+        # A container has a new MAC address after each boot, and a call to the old one hangs for two minutes.
+        self.devices.ip("neighbour flush dev eth0")
 
     def shell(self, name: str, script: str) -> str:
         return self.hosts[name](f"runuser --login pi --command {shlex.quote(script)} 2>&1")
