@@ -58,6 +58,7 @@ async function noAck() {
 
 class Radio extends Adapter {
   #sequence = 0;
+  #lastSent = {};
 
   async start() { return "resumed"; }
   async stop() {}
@@ -89,7 +90,14 @@ class Radio extends Adapter {
     }
   }
 
-  async sendZclFrameToEndpoint(ieee, _address, endpoint, frame) {
+  // As with real adapters, a device gets its frames one at a time, and in order.
+  sendZclFrameToEndpoint(ieee, _address, endpoint, frame) {
+    const send = () => this.#send(ieee, endpoint, frame);
+    this.#lastSent[ieee] = (this.#lastSent[ieee] ?? Promise.resolve()).then(send, send);
+    return this.#lastSent[ieee];
+  }
+
+  async #send(ieee, endpoint, frame) {
     const device = devices[ieee];
     const acts = frame.header.isSpecific || frame.command.name === "write";
     await sleep(AIR_MS);
