@@ -278,6 +278,8 @@ class Siri(AppleHome):
     """It writes the mode auto along with each temperature."""
 
     def command(self, row: Row, value: Any) -> str | None:
+        mode = ("off", "heat", "cool", "auto").index(row.mode)
+        until(lambda: self._app.read(row.name, "HEATING_COOLING_TARGET") == mode, f"{row.mode} in Apple Home")
         failures = self._app.write(row.name, HEATING_COOLING_TARGET=3, TEMPERATURE_TARGET=value)
         return f"status {failures}" if failures else None
 
