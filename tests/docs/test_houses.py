@@ -41,7 +41,7 @@ ABSENT = {
     "connect-an-esp32-1": ("/dev/ttyUSB0",),
     "dbus-1": ("the system bus",),
     "heating-1": ("pinctrl-rp1", "/dev/gpiochip"),
-    "house-1": ("boiler.lan", "knx.lan"),
+    "house-1": ("boiler.lan", "knx.lan", "home.hall.motion is missing"),
     "modbus-2": ("/dev/ttyUSB0", "rs485.lan"),
     "modbus-3": ("192.0.2.5",),
     "replace-mosquitto-1": ("127.0.0.1:1883",),
