@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from kvagents.mqtt.io.unsent_file import NAME
 from kvagents.mqtt.report_times import MAY_BE_LOST
 from kvagents.mqtt.tree.backlog import MAX_BACKLOG
 from kvnode.client import sync
@@ -94,3 +95,42 @@ def test_another_host_gets_a_message_that_has_waited_for_a_restart(tmp_path: Pat
         sensor.publish("cellar/leak", "true")
         near.start()
         assert listener.next() == ("cellar/leak", b"true", False)
+
+
+@pytest.mark.parametrize("retain", [False, True])
+def test_a_broker_that_is_stopped_just_after_the_nodes_restart_loses_nothing(tmp_path: Path, retain: bool) -> None:
+    """An upgrade restarts them in this order."""
+    data = tmp_path / "broker"
+    with (
+        NodeProcess("a", tmp_path) as node,
+        BrokerProcess(node, tmp_path, "--data", str(data)) as broker,
+        BrokerProcess(node, tmp_path, "--name", "other") as other,
+        Client(broker) as sensor,
+        Client(other) as listener,
+    ):
+        listener.subscribe("cellar/leak")
+        sensor.subscribe("cellar/last")
+        node.terminate()
+        wait_for(lambda: "unreachable" in broker.log.read_text(), "the broker's notice")
+        sensor.paho.publish("cellar/leak", "true", qos=0, retain=retain)
+        sensor.publish("cellar/last", "1")
+        assert sensor.next()[0] == "cellar/last"
+        node.start()
+        wait_for(lambda: broker.log.read_text().count("the node is connected") == 2, "the node's return")
+        assert broker.stop() == 0
+        assert not (data / NAME).exists()
+        assert listener.next()[:2] == ("cellar/leak", b"true")
+
+
+def test_a_broker_without_a_node_stops_and_keeps_the_topics_of_its_losses(tmp_path: Path) -> None:
+    data = tmp_path / "broker"
+    with (
+        NodeProcess("a", tmp_path) as node,
+        BrokerProcess(node, tmp_path, "--data", str(data)) as broker,
+        Client(broker) as sensor,
+    ):
+        node.terminate()
+        wait_for(lambda: "unreachable" in broker.log.read_text(), "the broker's notice")
+        sensor.publish("cellar/leak", "true")
+        assert broker.stop() == 0
+        assert (data / NAME).read_text() == '["cellar/leak"]'

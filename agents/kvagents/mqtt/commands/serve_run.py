@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path as FilePath
 from typing import Final
@@ -14,7 +14,7 @@ import anyio
 from kvagents.framework.running.late_key import run_with_key
 from kvagents.framework.running.server import Launch
 from kvagents.mqtt.io.listeners import Certificate, ListenAddress
-from kvagents.mqtt.io.serve import Options, serve
+from kvagents.mqtt.io.serve import Options, Parts, serve
 from kvnode.client import Address
 
 log: Final = logging.getLogger(__name__)
@@ -62,7 +62,30 @@ def prepared(
 
 
 async def _run(options: Options) -> None:
+    """Serve until cancelled, then until the broker is drained. An upgrade stops it just after the node's restart."""
+    serving = anyio.CancelScope(shield=True)
+    running: list[Parts] = []
+
+    async def stop_when_cancelled() -> None:
+        try:
+            await anyio.sleep_forever()
+        finally:
+            with anyio.CancelScope(shield=True):
+                for parts in running:
+                    await parts.drain()
+            serving.cancel()
+
     async with anyio.create_task_group() as tasks:
-        addresses = await tasks.start(partial(serve, options))
+        tasks.start_soon(stop_when_cancelled)
+        try:
+            with serving:
+                await _serve(options, running.append)
+        finally:
+            running.clear()  # a broker that has failed hands nothing on
+
+
+async def _serve(options: Options, on_parts: Callable[[Parts], None]) -> None:
+    async with anyio.create_task_group() as tasks:
+        addresses = await tasks.start(partial(serve, options, on_parts=on_parts))
         log.info("listening", extra={"address": ", ".join(map(str, addresses)), "nodes": ", ".join(options.nodes)})
         gc.freeze()  # objects created during startup live forever, so the collector can skip them

@@ -41,6 +41,8 @@ from .unsent_file import UnsentFile
 CONNECTIONS: Final = 10_000
 """Maximum number of concurrent clients per listener."""
 
+DRAIN_S: Final = 15.0
+"""How long a stop waits for the messages from an outage. They are handed on within ten seconds of the node's return."""
 STATISTICS_EVERY_S: Final = 10.0
 CLIENT_OPTIONS: Final = ClientOptions(write_without_disk=True, hands_over=EXACT, dates_events=True)
 
@@ -133,11 +135,24 @@ class Parts:
             self.server.flush()
             await anyio.sleep(until_next(STATISTICS_EVERY_S))
 
+    async def drain(self) -> None:
+        """Wait until a node that is back has the messages from its outage, or for :data:`DRAIN_S`."""
+        if not self._upstream.is_drained:
+            drained = anyio.Event()
+            self._upstream.on_drained = drained.set
+            with anyio.move_on_after(DRAIN_S):
+                await drained.wait()
+
     def _problem(self, client: str, code: str, message: str) -> None:
         self.report.problem(client, code, message)
 
 
-async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED) -> None:
+async def serve(
+    options: Options,
+    *,
+    on_parts: Callable[[Parts], None] = lambda parts: None,
+    task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED,
+) -> None:
     """Run a broker until cancelled. Signals `task_status` once it listens. Raises CannotServe."""
     logins = OwnLogins(options.login_policy(), options.users, options.acl)
     await logins.load()
@@ -164,6 +179,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             connect(options.nodes, author="mqtt", patient=True, identity=identity, options=CLIENT_OPTIONS)
         )
         parts = Parts(options, kv, login, wants_login=wants_login)
+        on_parts(parts)
         parts.broker.acl = logins if options.acl else None
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:

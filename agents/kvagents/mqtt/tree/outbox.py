@@ -182,6 +182,11 @@ class LiveOutbox:
             for dropped in self.backlog.add(message):
                 self.losses.note(dropped.item.message.topic, dropped.item.received_at)
 
+    @property
+    def is_stalled(self) -> bool:
+        """True while the node is away, or owes an answer for too long."""
+        return self._is_stalled
+
     def endangered_topics(self) -> set[str]:
         """Return the topics at which a loss would go unrecorded if the broker ended now."""
         topics = {*self.backlog.topics, *self.losses.unrecorded, *self._state.held.items}

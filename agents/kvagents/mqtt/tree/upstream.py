@@ -76,6 +76,8 @@ class TreeUpstream:
         self._active_at = now
         self._reading_until = now
         self._points_judged_at = -BEAT_S
+        self.on_drained: Callable[[], None] | None = None
+        """Called at each tick at which the broker :attr:`is_drained`."""
 
     @property
     def broker(self) -> Broker:
@@ -145,6 +147,12 @@ class TreeUpstream:
         self.outbox.node_lost()
         self.demand.release()
 
+    @property
+    def is_drained(self) -> bool:
+        """False while messages from an outage have yet to be handed to a node that is back."""
+        has_node = self._state.node is not None and not self.outbox.is_stalled
+        return not (has_node and (self.outbox.backlog.topics or self._state.held.items))
+
     def apply(self, items: Sequence[Any]) -> None:
         """Process updates from :meth:`kvnode.client.Client.follow`."""
         for item in items:
@@ -200,6 +208,8 @@ class TreeUpstream:
         """Run the timers."""
         state = self._state
         self._active_at = now
+        if self.on_drained is not None and self.is_drained:  # first, so that the last messages have had a tick to leave
+            self.on_drained()
         state.lanes.tick(now)
         self._deliveries.deliver_delayed_wills(now)
         self.outbox.tick(now)
