@@ -13,7 +13,7 @@ import pytest
 from kvagents.mqtt.codec import Connect, Publish, Reason, encode
 from kvagents.mqtt.io.drops import LOG_EVERY_S, MAX_LINES, Drops
 from kvagents.mqtt.session import Limits
-from kvagents.mqtt.session.drop import Drop
+from kvagents.mqtt.session.drop import TAKEN_ELSEWHERE, Drop
 from kvnode.testing.processes import NodeProcess, free_port, run_kv
 from tests.agents.mqtt.brokers import BrokerProcess
 from tests.agents.mqtt.peer import Peer, memory_broker
@@ -92,6 +92,23 @@ def test_only_a_pattern_that_healthy_devices_lack_opens_an_error(
     drops = Drops()
     verdicts = [drops.judge(Drop(client, f"{host}:1", reason, "why"), at * every_s) for at, host in enumerate(hosts)]
     assert [bool(verdict.error) for verdict in verdicts] == [False, False, is_error]
+
+
+@pytest.mark.parametrize(
+    ("dialled", "is_elsewhere", "is_error"),
+    [("[::ffff:10.0.0.10]:1883", True, False), ("10.0.0.10:1883", False, True), ("10.0.0.1:1883", True, True)],
+)
+def test_a_client_that_follows_the_houses_address_has_no_twin(dialled: str, is_elsewhere: bool, is_error: bool) -> None:
+    broker, _ = memory_broker()
+    drops = Drops("10.0.0.10")
+    errors: list[str] = []
+    broker.on_dropped = lambda drop: errors.append(drops.judge(drop, len(errors)).error)
+    for _ in range(3):
+        peer = Peer(broker)
+        peer.connection.dialled = dialled
+        peer.connect("gateway")
+        broker.end_session("gateway", Reason.SESSION_TAKEN_OVER, TAKEN_ELSEWHERE if is_elsewhere else "a twin is here")
+    assert list(map(bool, errors)) == [False, False, is_error]
 
 
 def test_the_log_is_limited_for_each_client_and_for_all_together() -> None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from kvagents.mqtt.codec import Reason
-from kvagents.mqtt.session.drop import Drop
+from kvagents.mqtt.session.drop import TAKEN_ELSEWHERE, Drop
 from kvnode.model.dialling import host_in
 
 REPEATED: Final = 3
@@ -58,9 +58,10 @@ class _History:
 
 
 class Drops:
-    """The recent drops of one broker."""
+    """The recent drops of one broker. `address` is the house's, which moves between hosts."""
 
-    def __init__(self) -> None:
+    def __init__(self, address: str = "") -> None:
+        self._address: Final = address
         self._histories: Final[OrderedDict[tuple[str, str], _History]] = OrderedDict()
         self._period_began_at = -math.inf
         self._lines = 0
@@ -74,11 +75,14 @@ class Drops:
         self._histories.move_to_end(key)
         if len(self._histories) > MAX_REMEMBERED:
             self._histories.popitem(last=False)
-        history.latest.append((now, host))
+        is_at_address = bool(self._address) and host_in(drop.dialled) == self._address
+        has_followed_address = is_at_address and drop.why.endswith(TAKEN_ELSEWHERE)
+        if not has_followed_address:
+            history.latest.append((now, host))
         name = f"the client {drop.client[:MAX_NAME]!r}" if drop.client else "a client"
         subject = f"{name} at {host}" if host else name
         error = ""
-        if _is_repeated(drop, history, now):
+        if not has_followed_address and _is_repeated(drop, history, now):
             error = f"the broker keeps dropping {subject}: {drop.why}"
             if drop.reason in _ADVICE:
                 error += f"; {_ADVICE[drop.reason]}"

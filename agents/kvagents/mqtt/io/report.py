@@ -60,7 +60,9 @@ PART: Final = 100
 class BrokerReporter:
     """Reports for one broker. Errors that occur before it first reaches a node are only logged."""
 
-    def __init__(self, broker: Broker, flush: Callable[[], None], clients_changed: Wakeup | None = None) -> None:
+    def __init__(
+        self, broker: Broker, flush: Callable[[], None], clients_changed: Wakeup | None = None, *, address: str = ""
+    ) -> None:
         self._broker: Final = broker
         self._flush: Final = flush
         self._clients_changed: Final = clients_changed or Wakeup()
@@ -68,7 +70,7 @@ class BrokerReporter:
         self._reporter: Reporter | None = None
         self._reported: dict[tuple[str, str], float] = {}
         self._tls_host: str | None = None
-        self._drops: Final = Drops()
+        self._drops: Final = Drops(address)
         self.refusals: Final = Refusals()
         self._login_error: str | None = ""
         """The message last recorded for them. At the start, one of an earlier run may be open."""

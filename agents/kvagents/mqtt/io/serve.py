@@ -99,7 +99,9 @@ class Parts:
         self.server: Final = Server(self.broker, clock, login)
         self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
-        self.report: Final = BrokerReporter(self.broker, self.server.flush, self.server.clients_changed)
+        self.report: Final = BrokerReporter(
+            self.broker, self.server.flush, self.server.clients_changed, address=options.address
+        )
         upstream.is_metered = self.report.is_metered
         self.server.on_login = self.report.on_login
         self.server.on_secret_changed = self.report.refusals.secret_changed

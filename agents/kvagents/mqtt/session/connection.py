@@ -99,7 +99,8 @@ class Connection:
     def report_drop(self, reason: Reason, why: str) -> None:
         """Report that the broker, and not the client, is ending the connection."""
         was_admitted = self.connect is not None
-        self._owner.on_dropped(Drop(self.claimed_id, self.peer, reason, why, was_admitted, self.is_fault_reported))
+        drop = Drop(self.claimed_id, self.peer, reason, why, was_admitted, self.is_fault_reported, self.dialled)
+        self._owner.on_dropped(drop)
 
     def end(self, why: str, will: bool) -> None:
         """End the connection. Data in `out` may still be sent."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from kvagents.mqtt.codec import Reason
+
+TAKEN_ELSEWHERE: Final = "a connection to another host has the same client id"
 
 
 class Drop(NamedTuple):
@@ -17,3 +19,5 @@ class Drop(NamedTuple):
     was_admitted: bool = False
     is_explained: bool = False
     """True if its cause has an error of its own."""
+    dialled: str = ""
+    """The broker's address that the client has dialled."""

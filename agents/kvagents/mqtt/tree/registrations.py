@@ -7,6 +7,7 @@ from typing import Final
 
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Connection
+from kvagents.mqtt.session.drop import TAKEN_ELSEWHERE
 from kvnode.client import Change, Del, Put
 from kvnode.client.metering import METERED_REPORT_S
 from kvnode.core.path import Path
@@ -95,8 +96,7 @@ class Registrations:
         if action == "write":
             self._register(client)
         elif action == "close":
-            why = "a connection to another host has the same client id"
-            self._state.broker.end_session(client, Reason.SESSION_TAKEN_OVER, why)
+            self._state.broker.end_session(client, Reason.SESSION_TAKEN_OVER, TAKEN_ELSEWHERE)
 
     def _register(self, client: str) -> None:
         writes = self._presence.entry_write(client)
