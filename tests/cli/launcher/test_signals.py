@@ -82,6 +82,12 @@ def wait_channel(pid):
         return file.read()
 
 
+def has_second_thread(pid):
+    with suppress(OSError):  # it has ended, as the worker of an earlier test may
+        return len(os.listdir(f"/proc/{pid}/task")) > 1
+    return False
+
+
 def is_timer_set(pid):
     with suppress(OSError), open(f"/proc/{pid}/status") as file:
         caught = int(file.read().partition("SigCgt:")[2].split()[0], 16)
@@ -172,6 +178,7 @@ def test_a_question_that_is_sent_to_the_background_waits_for_fg(user, shell):
     wait_for_question(shell, user, helper)
     shell.sendcontrol("z")
     shell.expect("Stopped")
+    wait_for(lambda: state_of(user.worker(helper)) == "T", "the worker stops")  # or it might read the next line
     shell.sendline("bg")
     shell.expect("Stopped")
     shell.sendline("fg")
@@ -185,8 +192,7 @@ def test_ctrl_c_while_input_is_read_leaves_no_reader(user, shell):
     helper = user.helper()
     wait_for(lambda: not workers_of(helper), "no worker runs")
     shell.sendline("kv set t.y -")
-    worker = user.worker(helper)
-    wait_for(lambda: len(os.listdir(f"/proc/{worker}/task")) > 1, "a thread reads")
+    wait_for(lambda: any(map(has_second_thread, workers_of(helper))), "a thread reads")
     shell.sendcontrol("c")
     assert exit_code(shell) == 130
     shell.sendline("echo 7 | kv set t.y -")
