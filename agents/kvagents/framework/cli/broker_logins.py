@@ -114,8 +114,9 @@ async def make_login(
     if admin.trust.value(USER, user) is None:
         await admin.change(USER, user, {})
     rules = [[*rule, mode] for mode in ("read", "write")]
-    present = (admin.trust.value(GRANT, user) or {}).get("rules", ())
-    keeps_rights = topics is None and bool(present) and not all(one in present for one in rules)
+    granted = (admin.trust.value(GRANT, user) or {}).get("rules", ())
+    is_narrowed = bool(granted) and any(wanted not in granted for wanted in rules)
+    keeps_rights = topics is None and is_narrowed
     if not keeps_rights:
         await admin.grant(user, rules)
     label = next(f"mqtt-{n}" for n in count(1) if admin.trust.value(LOGIN, f"{user}.mqtt-{n}") is None)
