@@ -66,22 +66,22 @@ async def _run(options: Options) -> None:
     serving = anyio.CancelScope(shield=True)
     running: list[Parts] = []
 
-    async def stop_when_cancelled() -> None:
-        try:
-            await anyio.sleep_forever()
-        finally:
-            with anyio.CancelScope(shield=True):
-                for parts in running:
-                    await parts.drain()
-            serving.cancel()
-
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(stop_when_cancelled)
+    async def serve_shielded() -> None:
         try:
             with serving:
                 await _serve(options, running.append)
         finally:
             running.clear()  # a broker that has failed hands nothing on
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(serve_shielded)
+        try:
+            await anyio.sleep_forever()  # in this task, so that the cancellation reaches the caller
+        finally:
+            with anyio.CancelScope(shield=True):
+                for parts in running:
+                    await parts.drain()
+            serving.cancel()
 
 
 async def _serve(options: Options, on_parts: Callable[[Parts], None]) -> None:
