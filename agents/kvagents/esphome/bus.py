@@ -17,7 +17,7 @@ from kvagents.esphome.identity import Identity
 from kvagents.esphome.keys import key_of
 from kvagents.esphome.parts import UNCHANGED
 from kvagents.esphome.search import mdns
-from kvagents.framework import Failed, Feed, Input, Link
+from kvagents.framework import Failed, Feed, Input, Link, Report
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.toolbox.moved_in import load_awaited
 from kvagents.framework.toolbox.tcp import discard_late_data
@@ -237,7 +237,9 @@ class BoardConnection:
             if value is None and not self._sleeps:  # after each wake-up, a sleeper has none until it has measured
                 feed.unavailable()
             elif value is not None and value is not UNCHANGED:
-                feed.tell(value, is_cached=is_first and self._may_be_old(input))
+                is_stored = is_first and not (self._sleeps or input.is_event)
+                report = Report.STORED if is_stored else Report.CHANGE
+                feed.tell(value, is_cached=is_first and self._may_be_old(input), report=report)
 
     def _may_be_old(self, input: Input) -> bool:
         """Return True if the first state of a connection must not renew a value. A board keeps a dead sensor's last."""

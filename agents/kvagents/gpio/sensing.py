@@ -9,7 +9,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework import Failed, Feed, Link
+from kvagents.framework import Failed, Feed, Link, Report
 from kvagents.framework.toolbox.counter import Counter, Counting, Totals
 from kvagents.gpio.button import Presses
 from kvagents.gpio.chip import Edge, GpioLine
@@ -33,7 +33,7 @@ async def read(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
         with anyio.move_on_after(look_s) as quiet:
             for edge in await line.edges():
                 level = edge.is_active
-                feed.tell(level)
+                feed.tell(level, report=Report.CHANGE)
         if quiet.cancelled_caught and await line.get() != level:
             level = not level
             feed.tell(level)

@@ -6,6 +6,7 @@ import hashlib
 import logging
 import math
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path as FilePath
 from typing import Any, Final
@@ -13,7 +14,7 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
-from kvagents.framework import Failed, Link, Written
+from kvagents.framework import IDENTITY, Failed, Feed, Link, Written, may_command
 from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply
 from kvagents.http.config import Request, Resource, Value
 from kvagents.http.fields import select
@@ -84,6 +85,11 @@ class Poller:
         self._request = request = resource.request
         self._values = resource.values
         self._http = http
+        plain = [value.input for value in resource.values if value.selector.time is None]
+        self._feeds = {
+            input.path: Feed(link, replace(input, converter=IDENTITY)) for input in plain if may_command(input)
+        }
+        """For the values that may go to a command path, where only a change counts."""
         self._forecasts: dict[Path, Forecast] = {}
         self._ran_out: dict[Path, Forecast] = {}
         self._written: dict[Path, Written] = {}
@@ -157,7 +163,11 @@ class Poller:
         """Delete a value that the device does not have at present. After a restart, the old one would look fresh."""
         input = value.input
         self._link.reporter.unavailable(input.path)
-        if input.path not in self._unavailable:
+        if input.path in self._unavailable:
+            return
+        if input.path in self._feeds:
+            self._feeds[input.path].withdraw()
+        else:
             self._written.pop(input.dest, None)
             self._link.tell(input.dest, ABSENT, config=input.path)
 
@@ -168,7 +178,10 @@ class Poller:
             self._forecasts[input.path] = result
             self._updated.set()
             result = result.as_value()
-        self._write(value, input.dest, result)
+        if input.path in self._feeds:
+            self._feeds[input.path].tell(result)
+        else:
+            self._write(value, input.dest, result)
 
     def _write(self, value: Value, dest: Path, result: Any) -> None:
         input, now = value.input, anyio.current_time()

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import ConversionError, Failed, Feed, Link, WatchItem
+from kvagents.framework import ConversionError, Failed, Feed, Link, Report, WatchItem
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.planning.profiles import TIMEOUT_S
 from kvagents.knx.bus import Heard, KnxConnection
@@ -78,7 +78,8 @@ class ServedPoint:
                 ends.append(self._link.subscribe(point.output.src, self._hear_tree, config=point.path))
         if point.output is None and (missed := self._bus.take_missed(point.state_address)) is not None:
             self._hear_state(missed)
-        if point.input is not None and point.read_s is not None:
+        gives_commands = self._feed is not None and self._feed.gives_commands
+        if point.input is not None and point.read_s is not None and not gives_commands:
             answers = None if point.input.is_event else running.answers
             self._reader = StateReader(point, self._link, self._bus, point.state_address, answers, need=self._need)
             ends.append(self._reader.end)
@@ -197,11 +198,11 @@ class ServedPoint:
         if self._feed is None:
             self._show_read_back(value)
         elif not is_echo:
-            self._publish(value)
+            self._publish(value, Report.STORED if heard.is_answer else Report.PRESS)
 
-    def _publish(self, value: Any) -> None:
+    def _publish(self, value: Any, report: Report) -> None:
         assert self._feed is not None
-        self._feed.tell(value)
+        self._feed.tell(value, report=report)
 
     def _show_read_back(self, raw: Any) -> None:
         """Keep the ``state`` of an output without a reading in step with what others have sent."""

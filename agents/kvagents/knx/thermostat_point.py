@@ -13,7 +13,7 @@ from typing import Any, Final
 import anyio
 from xknx.dpt.payload import DPTArray
 
-from kvagents.framework import Failed, Link
+from kvagents.framework import Failed, Link, Report
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, address_text
@@ -114,7 +114,7 @@ class ThermostatPoint(ReportedSetpoint):
         if self.status_address is not None:
             self._heard_at.pop(self.status_address, None)  # a change of mode may have cleared the shift
 
-    def _publish(self, value: Any) -> None:
+    def _publish(self, value: Any, report: Report) -> None:
         if self.command is not None:
             return
         has_waiting_command = self.point.path in self.link.outputs.absent and self.has_value_to_deliver()
@@ -124,11 +124,11 @@ class ThermostatPoint(ReportedSetpoint):
             with suppress(Failed):  # a reading would cancel the command, as a change at the device does
                 self._feed.show(self.point.input.converter.to_tree(value))
                 return
-        super()._publish(value)
+        super()._publish(value, report)
 
     def show_setpoint(self) -> None:
         """Write the reported setpoint to the tree."""
-        self._publish(self.setpoint)
+        self._publish(self.setpoint, Report.STATE)
 
     def note_operated(self) -> None:
         """Note that a person has set the thermostat."""

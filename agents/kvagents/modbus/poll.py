@@ -19,7 +19,6 @@ from kvagents.modbus.reads import Limits, ReadRequest, Reads
 from kvagents.modbus.registers import Register
 from kvagents.modbus.silence import Unit
 from kvagents.modbus.writes import PointWriter, overlap
-from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.sources import Quality
 
@@ -111,7 +110,7 @@ class Reader:
             self._is_unknown = True
             if not was_unknown:
                 self.feed.unavailable()
-                self.link.tell(input.dest, ABSENT, config=input.path)
+                self.feed.withdraw()
 
 
 class Poller:

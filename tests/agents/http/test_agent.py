@@ -7,9 +7,13 @@ import pytest
 
 from kvagents.framework.testing.http_server import Response
 from kvagents.http.agent import Http
+from kvnode.client import ABSENT
+from kvnode.core.path import Path
+from kvnode.model.sources import Source
 from tests.support.live_agent import live_agent, secured_node
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]
+P = Path.parse
 
 
 @pytest.fixture
@@ -102,3 +106,24 @@ async def test_in_a_secured_cluster(tmp_path, server, options):
             await agent.until("home.buy", bool)
             await agent.until("@.sources.home.buy", bool)
             await agent.error("sell", "denied")
+
+
+async def test_only_a_change_goes_to_a_command_path(node, server, options):
+    key = {"on": True}
+    server.answer = lambda _: Response(key | {"count": len(server.requests)})
+    entries = {
+        "": {"url": server.url, "interval": 1, "heartbeat": 0},
+        "key": {"field": "on", "kind": "switch", "dest": "orders.fan"},
+        "count": {"field": "count", "dest": "orders.count"},
+    }
+    async with live_agent(Http(), node, entries, options) as agent:
+        await agent.until("orders.fan", True)
+        fan = Source("gpio/house", P("agent.gpio.house.fan"), set=P("orders.fan"))
+        await agent.kv.set("@.sources.home.fan", fan.value())
+        await agent.kv.wait_for("@.sources.orders.fan", ABSENT, timeout=60)
+        await agent.kv.set("orders.fan", "by hand")
+        asked = len(server.requests)
+        await agent.until("orders.count", lambda count: count > asked)
+        assert (await agent.kv.get("orders.fan")).value == "by hand"
+        key["on"] = False
+        await agent.until("orders.fan", False)

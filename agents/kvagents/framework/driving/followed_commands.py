@@ -15,6 +15,7 @@ from kvagents.framework.driving.turns import answers_a_turn
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
+from kvnode.data.lateness import AGAIN
 from kvnode.model.holds import HOLDS, Mark, SafetyHold, is_automatic
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ class FollowedCommands:
     def _on_change(self, item: WatchItem) -> None:
         if isinstance(item, Uptodate):
             self._driver.dispatch(DeviceMachine.caught_up)
-        elif not isinstance(item, Change) or item.path != self._output.src:
+        elif not isinstance(item, Change) or item.path != self._output.src or AGAIN in item.author:
             return
         elif self._turns is not None:
             self._on_setpoint(item, self._turns)

@@ -131,7 +131,7 @@ def _schema_of(kind: AgentKind[Any]) -> str | None:
 
 
 def _shared_dests(survey: Survey) -> Iterator[Problem]:
-    """Warn at each entry whose value another one overwrites. Several buttons may send their events to one path."""
+    """Warn at each entry whose value another one overwrites. Several buttons may send their presses to one path."""
     writers: defaultdict[Path, dict[Path, None]] = defaultdict(dict)
     for root, planned in survey.plans.items():
         for spec in planned.plan.bindings.values():
@@ -142,7 +142,7 @@ def _shared_dests(survey: Survey) -> Iterator[Problem]:
                     yield Problem(entry, f"two of its values go to {dest}", code=SHARED_DEST, is_warning=True)
             for flow in flows:
                 if isinstance(flow, Input):
-                    if not flow.is_event:
+                    if not flow.is_event and flow.dest in survey.points:
                         writers[flow.dest][flow.path] = None
                 elif flow is not None and flow.state is not None:
                     writers[flow.state][flow.path] = None

@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.planning.attributes import as_path
+from kvagents.framework.planning.attributes import Input, as_path
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.hints import MOST_HINTS, path_hint
+from kvagents.framework.planning.presses import SET
 from kvagents.framework.planning.use import ADOPTS, Role, Tie, uses_of
 from kvagents.framework.planning.use import READS as READS
 from kvagents.framework.planning.use import WRITES as WRITES
@@ -125,6 +126,7 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: S
     for root, kind in sorted(found.kinds.items(), key=lambda pair: (bool(pair[1].reads), pair[1].role != Role.RELAY)):
         if kind.reads:
             found.points |= devices.door_points(found.points)
+            _drop_command_paths(found)
         if earlier is not None and not kind.reads and _is_same(earlier.configs.get(root), agents[root]):
             result = earlier.plans[root]
         else:
@@ -134,9 +136,7 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: S
         found.problems += result.plan.problems
         for points in result.points.values():
             for path, source in points.items():
-                first = found.points.setdefault(path, source)
-                if first.config != source.config:
-                    found.problems.append(Problem(source.config, f"{first.config} writes {path} too", code=SHARED_DEST))
+                found.points.setdefault(path, source)
         for entry, spec in result.plan.bindings.items():
             found.uses += [*uses_of(*kind.flows(spec)), *kind.uses(entry, spec)]
         found.uses += _below_dests(agents[root], found.points, ADOPTS if kind.role in (Role.DRIVER, Role.RELAY) else "")
@@ -144,11 +144,43 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: S
         if path[:2] == BOARDS:
             found.uses += [Use(path, READS, tile) for tile in _tiles(value)]
     found.points |= devices.door_points(found.points)
+    _drop_command_paths(found)
+    found.problems += _second_writers(found)
+    found.uses += _declarations_of_targets(found)
     found.uses += list(devices.uses(found.points, found.uses))
     found.uses += list(_moving_in(entries, found))
     found.uses = list(dict.fromkeys(found.uses))
     found.awaiting = set(_rooms_that_wait(entries, found))
     return found
+
+
+def _commanding(found: Survey) -> Iterator[Input]:
+    return (input for result in found.plans.values() for input in result.commanding)
+
+
+def _drop_command_paths(found: Survey) -> None:
+    """Remove the points of the inputs that give commands, which their agents do not declare."""
+    dests = {input.dest for input in _commanding(found)}
+    for path in dests.intersection(source.set for source in found.points.values()):
+        found.points.pop(path, None)
+
+
+def _second_writers(found: Survey) -> Iterator[Problem]:
+    for result in found.plans.values():
+        for points in result.points.values():
+            for path, source in points.items():
+                first = found.points.get(path, source)
+                if first.config != source.config:
+                    yield Problem(source.config, f"{first.config} writes {path} too", code=SHARED_DEST)
+
+
+def _declarations_of_targets(found: Survey) -> Iterator[Use]:
+    """Yield the declarations from which inputs learn that they give commands, also for a device that is yet to come."""
+    by_command = {source.set: point for point, source in found.points.items()}
+    for input in _commanding(found):
+        target = by_command.get(input.dest, input.dest.parent if input.dest[-1:] == (SET,) else None)
+        if target is not None:
+            yield Use(input.path, READS, SOURCES / target)
 
 
 def _is_same(before: Mapping[Path, Any] | None, after: Mapping[Path, Any]) -> bool:

@@ -3,11 +3,13 @@
 Most points come from the plan, and are withdrawn when a later plan lacks them. Others are *discovered* by a running
 binding. When that binding starts anew, it has to declare them again by the time it works. The points of a
 door stay for as long as its relay does, or until :meth:`Declarations.withdraw_door`.
+
+An input that gives commands to another point has no point of its own, whatever the plan says.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping, Set
 from dataclasses import replace
 from typing import Final
 
@@ -36,6 +38,8 @@ class Declarations:
         self._by_entry: Final = PointsByEntry()
         self.unwritten: Final[set[Path]] = set()
         """The new points that take commands, until the tree has their declarations."""
+        self.commanded: Set[Path] = frozenset()
+        """The command paths to which the agent's inputs write. None of them is in `sources`."""
         self.revision = 0
         """Counts the changes of `sources`."""
 
@@ -78,6 +82,21 @@ class Declarations:
                 self._unconfirmed.discard(path)
             else:
                 self._withdraw(path)
+
+    def command(self, paths: Set[Path]) -> set[Path]:
+        """Set the paths at which inputs give commands. Return those that are points again."""
+        released = set(self.commanded - paths)
+        self.commanded = paths
+        self.revision += 1
+        for path in self.sources.keys() & paths:
+            self._withdraw(path)
+        return released
+
+    def reinstate(self, path: Path) -> None:
+        """Declare a point of the plan that :meth:`command` has released."""
+        for sources in self._plan.values():
+            if path in sources:
+                self._declare(path, sources[path])
 
     def has_planned(self, binding: Path) -> bool:
         """Return True if the plan knows points of this binding."""
@@ -158,7 +177,7 @@ class Declarations:
         return replace(source, set=None, accepts=None) if source is not None and path in self._refused else source
 
     def _declare(self, path: Path, source: Source) -> None:
-        if self.sources.get(path) != source:
+        if self.sources.get(path) != source and path not in self.commanded:
             if path not in self.sources and source.set is not None:
                 self.unwritten.add(path)
             self._set(path, source)

@@ -131,6 +131,10 @@ class Liveness:
         """Return True if the device of an entry has not reported since its last outage."""
         return self._last_loss(entry) > self._heard.get(entry, _NEVER)
 
+    def was_lost(self, entry: Path, losses: int) -> bool:
+        """Return True if the device of an entry has been lost since :attr:`losses` had this value."""
+        return losses != self.losses and self._last_loss(entry) > losses
+
     def predates_outage(self, entry: Path, message: Reading) -> bool:
         """Return True for a retained message that says nothing about the time since the last outage of its device."""
         if not self.is_remembered(entry):

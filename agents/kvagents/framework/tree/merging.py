@@ -16,6 +16,7 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Any, Final, Protocol
 
+from kvagents.framework.planning.presses import is_named_for_commands
 from kvagents.framework.tree.declarations import Declarations
 from kvnode.client import CasFailed, Client, NotFound, Reading, Refused, Sibling
 from kvnode.core.path import Path
@@ -67,9 +68,11 @@ async def merge_readings(
 
 
 def _is_state(path: Path, points: Declarations) -> bool:
-    """Return False for a press, and for a path that the agent does not feed."""
+    """Return False for a press, for what may be a command, and for a path that the agent does not feed."""
     source = points.sources.get(path)
-    return source is not None and not describe(path, source).is_event
+    if source is None or (source.set is None and is_named_for_commands(path)):
+        return False
+    return not describe(path, source).is_event
 
 
 def _is_order_known(readings: Sequence[Sibling], hosts: Mapping[str, Meeting]) -> bool:

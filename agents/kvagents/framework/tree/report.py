@@ -377,9 +377,10 @@ class Report(Watcher):
             self._pace.note(News.URGENT)
 
     def fed_paths(self) -> set[Path]:
-        """The paths that the agent must be allowed to write in order to publish its sources."""
+        """The paths that the agent must be allowed to write in order to publish its sources and presses."""
         sources = self.points.sources
-        return {*sources, *(source.set for source in sources.values() if source.set is not None)}
+        command_paths = (source.set for source in sources.values() if source.set is not None)
+        return {*sources, *command_paths, *self.points.commanded}
 
     def tell_problems(self, problems: Iterable[Problem], config: Config) -> None:
         """Report configuration problems, and resolve those that were fixed.
@@ -440,6 +441,13 @@ class Report(Watcher):
         broken = {path for path, problem in self._problems.items() if problem.code != "not_configured"}
         self.points.plan(bindings, broken)
         self._pace.note(News.URGENT)
+
+    def command(self, paths: set[Path]) -> set[Path]:
+        """Set the command paths to which inputs write, and return the paths that have ceased to be such."""
+        if paths == self.points.commanded:
+            return set()
+        self._pace.note(News.URGENT)
+        return self.points.command(paths)
 
     def activate(self, binding: Path, *, is_new: bool) -> None:
         """Declare the planned points of a binding. One that `is_new` has to discover its other points again."""

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.tree.command_paths import CommandPaths
 from kvagents.framework.tree.down_list import shortened
 from kvagents.framework.tree.pace import News
 from kvagents.framework.tree.reads import node_record, values_below
@@ -70,6 +71,8 @@ class Reporter(Report):
         self._stepped_s = SYSTEM.stepped()
         self.still_set: Container[Path] = ()
         """The paths that the bindings write. Such a value stays when it is no longer computed."""
+        self.command_paths = CommandPaths()
+        """Those of all agents, as :meth:`load` has found them."""
         self.on_declared: Callable[[], None] = lambda: None
         """Called when declarations have been written."""
         self.last_words: dict[Path, Any] = {}
@@ -91,7 +94,7 @@ class Reporter(Report):
             async for row in rows:
                 self.book.adopt(row.path, row.value)
         await self._choose_interval()
-        await load_sources(self._kv, self.book.subsystem, self.points)
+        self.command_paths = await load_sources(self._kv, self.book.subsystem, self.points)
         for source in self.points.sources.values():
             if isinstance(source, Computed):
                 reason = CARRIED_OVER if has_taken_over else f"the agent {source.agent} is starting"
@@ -226,7 +229,8 @@ class Reporter(Report):
         changed = self.points.take_changed()
         try:
             status = self._status(state)  # before any wait, or it might omit a lost point that the tree still declares
-            writes |= await source_writes(kv, self.book.subsystem, changed, self._wall(), self.still_set)
+            agent = self.book.subsystem
+            writes |= await source_writes(kv, agent, changed, self._wall(), self.still_set, self.points.commanded)
             writes[self._status_path] = status
             report = {**status, "seen": None}
             is_only_a_heartbeat = len(writes) == 1 and report == self._reported
