@@ -112,7 +112,7 @@ async def test_only_a_change_goes_to_a_command_path(node, server, options):
     key = {"on": True}
     server.answer = lambda _: Response(key | {"count": len(server.requests)})
     entries = {
-        "": {"url": server.url, "interval": 1, "heartbeat": 0},
+        "": {"url": server.url, "interval": 1, "heartbeat": 0.1},
         "key": {"field": "on", "kind": "switch", "dest": "orders.fan"},
         "count": {"field": "count", "dest": "orders.count"},
     }
