@@ -1,6 +1,8 @@
 """How changes in the tree become the events of a machine."""
 
+import json
 from contextlib import ExitStack
+from pathlib import Path as FilePath
 from types import SimpleNamespace
 from unittest.mock import Mock, call
 
@@ -53,6 +55,13 @@ def test_commands_come_after_the_holds_and_a_deleted_lease_has_ended():
         call(DeviceMachine.commanded, Command(*leased, is_over=True, user="eva@house")),
         call(DeviceMachine.caught_up),
     ]
+
+
+def test_the_stored_position_of_a_switch_is_not_a_command():
+    row = json.loads((FilePath(__file__).parents[4] / "fixtures/house-entries/switch-position.jsonl").read_text())
+    dispatch, hear, _ = following()
+    hear(change(value=row["value"], author=row["author"]))
+    assert dispatch.mock_calls == []
 
 
 def test_the_write_of_a_deposed_lead_and_one_that_comes_back_are_refused():
