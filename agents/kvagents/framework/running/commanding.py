@@ -1,4 +1,4 @@
-"""Keeps track of the inputs of a running agent that write to command paths. See :mod:`..planning.presses`."""
+"""Keeps track of the inputs of a running agent that write to command paths."""
 
 from __future__ import annotations
 
