@@ -268,7 +268,15 @@ class _Run:
             await anyio.sleep(_POLL_S)
         if not quiet:
             report.violations.append(Violation("healing", "the end", "the nodes do not come to agree"))
-        report.dumps = await run_sync(self._cluster.dumps)
+        report.dumps = await self._steady_dumps()
+
+    async def _steady_dumps(self) -> dict[str, str]:
+        """Dump the nodes until two rounds are equal. The broker's heartbeat can fall between the dumps of one round."""
+        dumps = await run_sync(self._cluster.dumps)
+        with anyio.move_on_after(QUIET_LIMIT_S):
+            while (again := await run_sync(self._cluster.dumps)) != dumps:
+                dumps = again
+        return dumps
 
     async def _finish(self, watchers: list[Watcher]) -> None:
         """Give the watches time to catch up with their nodes. The checker verifies that they did."""
