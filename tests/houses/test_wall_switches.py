@@ -67,6 +67,25 @@ def test_a_fault_repeats_no_press(bus, fault):
     play(pressed_and_undone(bus) + fault + "\nrun 70 s" + WORKS_AGAIN)
 
 
+@pytest.mark.parametrize("entry", ["agent.{bus}.wall.key", "agent.gpio.box.home_fan"], ids=["switch", "device"])
+@pytest.mark.parametrize("path", ["home.fan.set", "orders.fan"])
+@pytest.mark.parametrize("bus", BUSES)
+def test_disabling_and_enabling_repeats_no_press(bus, path, entry):
+    entry = entry.format(bus=bus)
+    play(f"""
+        {pressed_and_undone(bus, path)}
+        run 90 s
+        change {entry} {{enabled: false}}
+        run 20 s
+        change {entry} {{enabled: true}}
+        run 70 s
+        expect real home.fan = false
+        set home.fan true
+        turn key false
+        within 5 s expect real home.fan = false
+    """)
+
+
 @pytest.mark.parametrize("bus", BUSES)
 def test_a_switch_that_has_moved_while_its_agent_was_away_commands_nothing(bus):
     play(f"""

@@ -25,7 +25,7 @@ _OTHER: Final = object()
 
 
 class Report(Enum):
-    """What an agent knows about the origin of a value that its device has reported."""
+    """The origin of a reported value, as far as the agent knows it."""
 
     STATE = auto()
     """The present state, polled or pushed. It is a press if it differs from an earlier report."""

@@ -23,12 +23,18 @@ class CommandingInputs:
         self._dests: set[Path] = set()
         self._own: set[Path | None] = set()
         """The command paths of the plan, which the tree may not have yet."""
+        self._known: Final[set[Path]] = set()
+        """The dests that were found to be command paths. They stay while their inputs are disabled, since the right to
+        read a declaration may return only after the input has started.
+        """
         self._is_following = False
 
     def plan(self, inputs: Iterable[Input], points: Mapping[Path, Mapping[Path, Source]]) -> None:
         """Take the `inputs` of a new plan, and the `points` of its bindings. Call it before the bindings start."""
         self._dests = {input.dest for input in inputs}
-        self._own = {source.set for sources in points.values() for source in sources.values()}
+        own = {source.set for sources in points.values() for source in sources.values()}
+        self._forget(self._known.intersection(self._own - own))
+        self._own = own
         self._compare()
         if self._dests and not self._is_following:
             self._is_following = True
@@ -36,15 +42,19 @@ class CommandingInputs:
 
     def _on_change(self, command_path: Path) -> None:
         if command_path in self._dests:
+            self._forget([command_path])
             self._compare()
 
+    def _forget(self, paths: Iterable[Path]) -> None:
+        """Have these paths judged anew. One that is named for commands stays known while its device is away."""
+        self._known.difference_update(path for path in paths if not is_named_for_commands(path))
+
     def _compare(self) -> None:
-        """Update the declarations. A button stays a button while its device is removed and added again."""
+        """Update the declarations."""
         reporter = self._services.reporter
-        lasting = set(filter(is_named_for_commands, reporter.points.commanded))
-        commanded = {dest for dest in self._dests if dest in self._own or dest in reporter.command_paths}
-        for released in reporter.command(commanded | (lasting & self._dests)):
+        self._known.update(dest for dest in self._dests if dest in self._own or dest in reporter.command_paths)
+        for released in reporter.command(self._known & self._dests) & self._dests:
             feed = self._services.feeds.get(released)
             if feed is not None:
                 reporter.points.reinstate(released)
-                feed.restate()
+                feed.reinstate()

@@ -37,6 +37,9 @@ class OpenFeed(Protocol):
     def restate(self) -> None:
         """Write the last reading again."""
 
+    def reinstate(self) -> None:
+        """Write the last report, because the input's path has ceased to be a command path."""
+
     def doubt(self) -> None:
         """Mark the point as unknown until its next reading, and ask the device."""
 
