@@ -9,10 +9,12 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.tree.follower import RETRY_S
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path
 from kvnode.model.sources import SOURCES
+
+RETRY_S: Final = 1.0
+"""The pause before a watch that the node has refused or ended is opened again."""
 
 
 class CommandPaths:
