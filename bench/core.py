@@ -22,7 +22,8 @@ from hashlib import blake2b
 import msgspec
 
 from kvnode.codec import peer
-from kvnode.core.effects import Change, Effect, Loaded, Now, Persist, Send
+from kvnode.core.change import Change
+from kvnode.core.effects import Effect, Loaded, Now, Persist, Send
 from kvnode.core.entry import Version, decode_record, encode_record, fingerprint
 from kvnode.core.messages import Versions
 from kvnode.core.path import Path

@@ -44,7 +44,7 @@ from kvnode.node.peers.dial import DialLimits
 from kvnode.node.peers.liveness import LivenessLimits
 from kvnode.testing.inprocess import eventually, running_node
 from kvnode.testing.served import ServedNode
-from kvnode.transport.base import Connection
+from kvnode.transport.connection import Connection
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.memory import MemoryTransport
 

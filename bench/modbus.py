@@ -60,10 +60,10 @@ def cpu_s(pid: int) -> float:
 async def requests_of(port: int) -> int:
     """The number of requests that the meter has answered."""
     from kvagents.modbus.bus import open_master
-    from kvagents.modbus.config import ModbusLine
+    from kvagents.modbus.config import Line
     from kvagents.modbus.registers import Table
 
-    async with open_master(ModbusLine(host="127.0.0.1", tcp_port=port)) as master:
+    async with open_master(Line(host="127.0.0.1", tcp_port=port)) as master:
         return (await master.read(1, Table.HOLDING, 999, 1))[0]
 
 

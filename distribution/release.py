@@ -90,7 +90,6 @@ def _record_fixtures(clone: Path, version: str, work: Path) -> None:
     fixtures = clone / FIXTURES
     for program in ("make.py", "make_house.py"):
         run(sys.executable, fixtures / program, fixtures / version, PYTHONSAFEPATH="1", PYTHONPATH=str(work / "wheel"))
-    run(sys.executable, clone / "tests/support/offered.py", "add", version, "HEAD", PYTHONSAFEPATH="1")
     commit = run("git", "rev-parse", "HEAD", cwd=clone)
     row = f"| {version} | {commit} | `{sha256(wheel.read_bytes()).hexdigest()}` |\n"
     _replace(fixtures / "README.md", r"^(\| \d.*\n)+", rf"\g<0>{row}")

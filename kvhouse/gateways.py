@@ -25,6 +25,7 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ErrorRecord
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.applied import RECORD
 from kvnode.model.device_model import find_devices
 from kvnode.model.dialling import (
@@ -42,7 +43,7 @@ from kvnode.model.dialling import (
 from kvnode.model.health import HEALTH, Gateway, HostHealth
 from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS, Source, state_of
+from kvnode.model.sources import STATUS, Source, state_of
 
 _RULES: Final = Path(("agent", "rules"))
 _SERVERS: Final = {"knx": "knxd", "onewire": "owserver"}

@@ -1,5 +1,1 @@
 """kvnode: a masterless, replicated key-value store for buildings."""
-
-from . import moved
-
-moved.install()

@@ -10,7 +10,7 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.path import Path, pattern
 
 from .measure import QUIET_MS, SETTLE_MS, VALUE

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.path import Path
 
 from .mesh import Counted, Mesh, Node

@@ -19,7 +19,8 @@ from typing import Any, Final
 
 from kvnode.codec import peer as codec
 from kvnode.codec.framing import HEADER_BYTES
-from kvnode.core.effects import Change, Close, LinkId, Loaded, Now, Persist, Send, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Close, LinkId, Loaded, Now, Persist, Send, Wrote
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Event, PeerMessage, Versions
 from kvnode.core.path import Pattern

@@ -209,7 +209,8 @@ def _report_access(data: FilePath) -> None:
 
 
 async def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:
-    from kvnode.service.installation import installer_for, typed
+    from kvnode.service.installation import installer_for
+    from kvnode.service.installed_unit import typed
 
     try:
         steps = await installer_for(layout.places).start_restored()

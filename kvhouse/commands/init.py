@@ -19,7 +19,8 @@ from kvnode.cli.errors import usage
 from kvnode.cli.output.text import printable
 from kvnode.data.system.local_zone import local_zone
 from kvnode.data.text.yamlout import to_yaml
-from kvnode.service.installation import Installation, typed
+from kvnode.service.installation import Installation
+from kvnode.service.installed_unit import typed
 
 SCHEMA_FILE: Final = "house.schema.json"
 
@@ -58,8 +59,9 @@ async def init(
     lines: list[str] = []
     private: dict[str, bytes] = {}
     if source is not None:
+        from kvagents.framework.toolbox.moved_in import REPORT
         from kvhouse.files.folder import SECRETS
-        from kvhouse.importing.house import REPORT, import_house
+        from kvhouse.importing.house import import_house
         from kvhouse.importing.source import read_source
 
         location = ({"zone": zone} if zone else {}) | ({"place": _place(place)} if place else {})

@@ -11,9 +11,10 @@ import asyncclick as click
 from kvhouse.commands.shared import FOLDER, folder_argument
 from kvhouse.prompts import warn
 from kvnode.cli.arguments.idle_options import no_effect
-from kvnode.cli.command import AfterLoop, command
+from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
+from kvnode.data.system.after_loop import AfterLoop
 
 
 @command(

@@ -7,9 +7,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from kvhouse.files.compiling import House, compile_house
+from kvhouse.files.compiling import compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge, write_texts
+from kvhouse.files.model import House
 from kvhouse.files.revisions import Revision, hashes_of, revisions_after
 from kvhouse.host.hosts import PROGRAMS, Options, name_of
 from kvhouse.planning.kept_files import KeptFiles, Missed

@@ -11,21 +11,24 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.running.survey import READS, WRITES, Survey
+from kvagents.framework.planning.use import READS, WRITES
+from kvagents.framework.running.survey import Survey
 from kvhouse.editing import exporting
-from kvhouse.files.compiling import MISSING, House, compile_house
+from kvhouse.files.compiling import MISSING, compile_house
 from kvhouse.files.folder import merge
+from kvhouse.files.model import House
 from kvhouse.host import agreeing
 from kvhouse.planning import applying, differences, roster
 from kvhouse.planning.checks import Checked
 from kvhouse.planning.tree import Tree
 from kvnode.client import ABSENT, Del, Put
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT, HELPERS, About
+from kvnode.data.subtrees import ABOUT
+from kvnode.model.about import HELPERS, About
 from kvnode.model.applied import PROVIDED, RECORD, digest, record_with, without_state
 from kvnode.model.channels import channels_in
 from kvnode.model.literals import Domain, Misfit
-from kvnode.model.points import describe
+from kvnode.model.point import describe
 from kvnode.model.weeks import WEEK
 
 OF_THE_PAGE: Final = (Path(("web", "energy")), Path(("web", "rooms")))

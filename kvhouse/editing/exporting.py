@@ -9,18 +9,18 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kvhouse.editing.renaming import Edit, edited, items_in
-from kvhouse.files.compiling import DEFAULT_NAME, LABELS, MISSING, House
+from kvhouse.files.compiling import DEFAULT_NAME, LABELS, MISSING
 from kvhouse.files.folder import IN_LOCALE, Item
-from kvhouse.files.model import Host
+from kvhouse.files.model import Host, House
 from kvhouse.files.placing import HOUSE_RULES
 from kvhouse.host.agreeing import options_in
 from kvhouse.host.hosts import Options
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yaml_text import located_nodes
 from kvnode.data.text.yamlout import block_value, to_block, to_flow
-from kvnode.model.about import ABOUT
 from kvnode.model.locale import LOCALE
 
 _OF_THE_VALUE: Final = ("kind", "unit")

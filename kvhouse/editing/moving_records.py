@@ -17,9 +17,9 @@ from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import Del, Put, Reading
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.holds import HOLDS
 from kvnode.model.outcomes import COMMANDS
-from kvnode.model.sources import SOURCES
 
 _OF_THE_OLD_COMMAND: Final = ("time", "dot", "last", "busy", "outdated")
 _AGENT_END: Final = len(COMMANDS) + 2

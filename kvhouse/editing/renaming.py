@@ -14,9 +14,9 @@ from kvagents.framework.cli.into import flow_text
 from kvagents.framework.planning.expression import with_names
 from kvagents.rules.parsing.values import PLACEHOLDER
 from kvnode.core.path import Path
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.data.text.yaml_text import Node, located_nodes
-from kvnode.model.about import ABOUT
 
 _NOT_PATHS: Final = frozenset({
     "hosts", "zone", "name", "title", "area", "id", "kind", "unit", "options", "host", "server", "url", "topic",

@@ -20,15 +20,14 @@ from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.files.errors import Invalid, Where
 from kvhouse.files.folder import ADDRESS, BACKUP, IN_LOCALE, ON_TRIAL, ZONE, Item, Sections
-from kvhouse.files.model import Host as Host
-from kvhouse.files.model import House as House
-from kvhouse.files.model import Origin
+from kvhouse.files.model import Host, House, Origin
 from kvhouse.files.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data.schemas import read_schema
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.text.spelling import did_you_mean
-from kvnode.model.about import ABOUT, About
+from kvnode.model.about import About
 from kvnode.model.applied import FILES, RECORD
 from kvnode.model.device_model import PartRole
 from kvnode.model.device_model.doors import DOOR, MAX_CONTACTS
@@ -37,7 +36,7 @@ from kvnode.model.kinds import kind as find_kind
 from kvnode.model.lead import PREFERRED
 from kvnode.model.literals import Domain, Misfit, word_of
 from kvnode.model.locale import EXPECTED, LOCALE, Locale
-from kvnode.model.points import describe
+from kvnode.model.point import describe
 from kvnode.model.trial import TRIAL
 from kvnode.model.units import conversion
 

@@ -11,7 +11,6 @@ from kvhouse.files.errors import Invalid, Where
 from kvnode.data.text.encodings import encoding_of
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.data.text.yaml_text import STANDARD_TAG, Dialect, YamlTextError, located_documents
-from kvnode.data.text.yaml_text import Map as Map
 
 MAX_BYTES: Final = 16 << 20
 MAX_DEPTH: Final = 40

@@ -13,11 +13,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
-from kvagents.framework.planning.use import WRITES, Role, Tie
+from kvagents.framework.planning.use import WRITES, Tie
 from kvagents.framework.running.survey import Survey, survey
 from kvhouse.files.model import Host, House
 from kvhouse.files.sensing_rules import SensingRules
 from kvnode.core.path import Path
+from kvnode.model.roles import Role
 
 HOUSE_RULES: Final = Path(("agent", "rules", "house"))
 _LOOPBACK_URL: Final = re.compile(r"https?://(localhost\b|127\.|\[::1\])", re.IGNORECASE)

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kvhouse.files.compiling import House
+from kvhouse.files.model import House
 from kvhouse.host import founding
 from kvhouse.host.hosts import Layout, Options, name_of, root_of
 from kvnode.core.path import ROOT, Path

@@ -10,21 +10,19 @@ from typing import Any, Final
 
 from kvagents.framework.cli.into import flow_text
 from kvagents.framework.running import registry
-from kvhouse.files.compiling import House, Mistake, agent_path
+from kvhouse.files.compiling import Mistake, agent_path
 from kvhouse.files.documents import HOUSE_YAML
 from kvhouse.files.errors import Invalid, Where
 from kvhouse.files.folder import SECRETS, read_text
+from kvhouse.files.model import House
 from kvhouse.host.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
 from kvhouse.host.joining import keep_enclosures, refuse_second_house
 from kvhouse.host.lineup import Description, Lineup
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.trust.admin import Admin, is_admin, load_admin, now_us, refuse_second_admin
 from kvnode.cli.trust.admission import issue_key, new_cluster
-from kvnode.cli.trust.key_files import RECOVERY_FILE as RECOVERY_FILE
-from kvnode.cli.trust.key_files import admin_folder
-from kvnode.cli.trust.owner_link import LINK_FILE as LINK_FILE
-from kvnode.cli.trust.owner_link import LINK_LOGIN, add_link, link_file, new_link
-from kvnode.cli.trust.owner_link import OWNER as OWNER
+from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
+from kvnode.cli.trust.owner_link import LINK_LOGIN, OWNER, add_link, link_file, new_link
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.data.text.scalars import secret_scalar

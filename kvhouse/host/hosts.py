@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kvhouse.files.compiling import Host, House
+from kvhouse.files.model import Host, House
 from kvhouse.host.inheritance import LISTENERS, WILDCARDS, Inheritance, inheritances
 from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup, Request
 from kvhouse.host.option_names import FILES, normalised

@@ -15,7 +15,8 @@ from kvnode.cli.commands.node import SETTINGS
 from kvnode.cli.errors import CliError, Exit
 from kvnode.client import parse_address
 from kvnode.node.config.load import ConfigError, load
-from kvnode.service.installation import Installation, InstalledUnit
+from kvnode.service.installation import Installation
+from kvnode.service.installed_unit import InstalledUnit
 
 _SERVERS: Final = {"mqtt": BROKER, "web": "web"}
 

@@ -16,7 +16,8 @@ from kvhouse.host.lineup import NODE, Lineup, Request
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.security.identity import INVITED_BY, KEY, enclosures_of
-from kvnode.service.installation import Installation, typed
+from kvnode.service.installation import Installation
+from kvnode.service.installed_unit import typed
 
 PEERS_FILE: Final = INVITED_BY
 LISTEN_S: Final = 7.0

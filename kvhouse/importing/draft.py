@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from kvagents.framework.toolbox.moved_in import HOME
 from kvagents.rules.home_assistant.definitions import object_id
-from kvagents.rules.home_assistant.entities import HOME
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, require_readable
 from kvhouse.importing.source import Source
 from kvnode.core.path import Path

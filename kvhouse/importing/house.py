@@ -12,8 +12,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvagents.framework.toolbox.moved_in import REPORT as REPORT
-from kvagents.framework.toolbox.moved_in import UNCONNECTED
+from kvagents.framework.toolbox.moved_in import REPORT, UNCONNECTED
 from kvagents.rules.home_assistant.automation import automations_in
 from kvagents.rules.home_assistant.definitions import HELPERS, sections
 from kvagents.rules.home_assistant.entities import EntityPoint

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from kvagents.mqtt.discovery import NotUnderstood, entity_of, part_binding, parts_in
-from kvagents.mqtt.platforms import left_out
+from kvagents.mqtt.discovery import entity_of, part_binding, parts_in
+from kvagents.mqtt.platforms import NotUnderstood, left_out
 from kvagents.rules.home_assistant.syntax import Secret, is_on
 from kvhouse.importing.draft import STATE, Draft, DraftPart
 from kvnode.core.path import ROOT

@@ -16,27 +16,27 @@ from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.hints import LIST_IT, UNPROVIDED
 from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.output_rules import NOTHING
+from kvagents.framework.planning.use import Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.lint import known_names, lint
-from kvagents.framework.running.survey import BOARDS, Survey, Use, survey
+from kvagents.framework.running.survey import BOARDS, Survey, survey
 from kvagents.framework.toolbox.adoption import requested_places
 from kvagents.framework.toolbox.moved_in import UNCONNECTED
-from kvhouse.files.compiling import House
 from kvhouse.files.errors import Invalid
+from kvhouse.files.model import House
 from kvhouse.files.placing import hosts_of
 from kvhouse.planning.device_checks import device_warnings, index_of, unit_problems
 from kvhouse.planning.options import check_options
 from kvhouse.planning.view_checks import outside_views
 from kvnode.cli.checks.entry_checks import star_mistakes
 from kvnode.core.path import Path, Pattern
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.plural import counted
-from kvnode.model.about import ABOUT
 from kvnode.model.applied import PROVIDED, RECORD
 from kvnode.model.device_model import Device, find_devices
 from kvnode.model.holds import far_rules
 from kvnode.model.kinds import kinds
 from kvnode.model.literals import FORMULA, UNMATCHED, word_of
-from kvnode.model.sources import SOURCES
 from kvnode.model.units import conversion
 
 RULES: Final = Path(("agent", "rules"))

@@ -10,11 +10,13 @@ from kvagents.framework.planning.hints import path_hint
 from kvagents.framework.planning.use import ADOPTS
 from kvagents.framework.running.survey import Survey
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.about import About
 from kvnode.model.device_model import Device, Devices, find_devices
 from kvnode.model.device_model.doors import DOOR
-from kvnode.model.points import Points, describe
-from kvnode.model.sources import ACTION, SOURCES, Source
+from kvnode.model.point import describe
+from kvnode.model.points import Points
+from kvnode.model.sources import ACTION, Source
 from kvnode.model.units import conversion
 
 

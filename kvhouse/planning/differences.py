@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 from kvagents.framework.running import registry
 from kvagents.framework.running.survey import by_agent
 from kvagents.framework.toolbox.adoption import is_by_its_agent
-from kvhouse.files.compiling import House
+from kvhouse.files.model import House
 from kvhouse.planning.changes import CHANGE, DELETE, DRIFT, FOREIGN, Change, compare
 from kvhouse.planning.merging import merged, united
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.applied import digest, without_state
 from kvnode.model.trial import hand_overs_in
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from kvagents.framework.running.survey import survey
 from kvhouse.planning.applying import ApplyPlan
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.security.rights import is_excepted, rules_in
 from kvnode.security.statements import GRANT
 from kvnode.security.trustset import TrustSet

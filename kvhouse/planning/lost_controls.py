@@ -14,10 +14,11 @@ from kvnode.cli.trust.access import read_losses
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.effects import AFTER_ANSWERS, OPENINGS
 from kvnode.model.household import Household
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS
+from kvnode.model.sources import STATUS
 from kvnode.security.rights import rights_of
 from kvnode.security.statements import USER
 

@@ -15,9 +15,9 @@ import msgspec
 
 from kvagents.framework.running import registry
 from kvhouse.address.vacancy import taken_here
-from kvhouse.files.compiling import Host, House
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import Item
+from kvhouse.files.model import Host, House
 from kvhouse.host.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
 from kvhouse.host.lineup import ADDRESS, NODE, Description, Lineup
 from kvhouse.host.option_names import FILES, MANAGED, normalised

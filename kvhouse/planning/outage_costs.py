@@ -6,13 +6,14 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from kvagents.framework.planning.use import READS, WRITES, Role
+from kvagents.framework.planning.use import READS, WRITES
 from kvagents.framework.running.survey import Survey
 from kvhouse.files.model import House
 from kvhouse.files.placing import HOUSE_RULES, hosts_of
 from kvhouse.files.providers import Providers
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
+from kvnode.model.roles import Role
 
 MAX_LINES: Final = 10
 """The number of entries that are named for each host."""

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
+from kvagents.framework.running.rights import Rules
 from kvhouse.planning import grants
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, Exit
@@ -43,7 +44,7 @@ class Tree:
     rows: dict[Path, Reading]
     record: Reading | None
     records: list[dict[Path, str]]
-    held: dict[str, grants.Rules] | None
+    held: dict[str, Rules] | None
     lacks_servers: bool
     have_run: frozenset[Path] = frozenset()
     """The roots of the agents that have ever reported a status."""

@@ -22,7 +22,7 @@ from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.survey import Survey
-from kvhouse.files.compiling import House
+from kvhouse.files.model import House
 from kvnode.core.path import Path
 from kvnode.model.kinds import kinds
 from kvnode.model.literals import Domain

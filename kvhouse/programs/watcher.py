@@ -23,7 +23,7 @@ from kvhouse.upkeep.removal import removal_error
 from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.applied import RECORD
 
 QUIET_S: Final = 0.2

@@ -37,7 +37,7 @@ from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.node.diagnosis.needs import needs_of_node
 from kvnode.service.install import Places
-from kvnode.service.installation import InstalledUnit
+from kvnode.service.installed_unit import InstalledUnit
 from kvnode.service.needs import DeviceFile, Need, ProgramNeeds, SecretFile, new_account
 from kvnode.service.whereabouts import sudo
 

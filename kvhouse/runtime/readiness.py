@@ -16,7 +16,6 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.claims.claim import CLAIMS
 from kvhouse.host.hosts import root_of
 from kvhouse.host.lineup import Lineup
 from kvnode.cli.errors import complain
@@ -26,9 +25,11 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorBook, ErrorRecord
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.applied import RECORD
+from kvnode.model.hosts import CLAIMS
 from kvnode.model.own_files import OwnFiles
-from kvnode.model.sources import SOURCES, STATUS, Source
+from kvnode.model.sources import STATUS, Source
 
 PATIENCE_S: Final = 10.0
 FOLLOW_S: Final = 45.0

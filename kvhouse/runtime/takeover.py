@@ -25,8 +25,9 @@ from kvagents.framework.cli.into import flow_text
 from kvagents.framework.running import registry
 from kvhouse.editing.host_options import with_host
 from kvhouse.editing.samples import samples_in, without_samples
-from kvhouse.files.compiling import SERVERS, House, agent_path, compile_house
+from kvhouse.files.compiling import SERVERS, agent_path, compile_house
 from kvhouse.files.folder import merge, read_texts, write_texts
+from kvhouse.files.model import House
 from kvhouse.host import agreeing, founding
 from kvhouse.host.hosts import BROKER_LISTENERS, LOOPBACK, PORTS, Layout
 from kvhouse.host.installed_options import InstalledProgram, installed_programs
@@ -45,7 +46,8 @@ from kvnode.data.system.private_files import write_private
 from kvnode.security.statements import SETTING
 from kvnode.service import install as service
 from kvnode.service.install import Places
-from kvnode.service.installation import Installation, typed
+from kvnode.service.installation import Installation
+from kvnode.service.installed_unit import typed
 from kvnode.service.unit import Unit
 
 UNFINISHED: Final = "takeover"

@@ -5,7 +5,7 @@
 docs/internals/laws.md.
 """
 
-from .devices import Device, SimulatedDevice
+from .devices import SimulatedDevice
 from .house import House, run_house
 from .node import HouseNode
 from .programs import Program
@@ -14,7 +14,6 @@ from .wiring import Channel
 
 __all__ = [
     "Channel",
-    "Device",
     "House",
     "HouseNode",
     "Program",

@@ -294,6 +294,3 @@ class Knx(SimulatedDevice):
         if channel.role != "sensor":
             return DPTBinary(int(channel.value))
         return DPTArray((0x7F, 0xFF)) if self.garbles else DPTTemperature.to_knx(channel.value)  # "invalid data"
-
-
-Device = SimulatedDevice  # its former name

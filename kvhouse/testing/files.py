@@ -10,14 +10,15 @@ from unittest.mock import patch
 from kvagents.framework.cli.into import flow_text, section_text
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
-from kvhouse.files.compiling import House, compile_house
+from kvhouse.files.compiling import compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
+from kvhouse.files.model import House
 from kvhouse.planning import roster
 from kvhouse.planning.checks import check
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 
 Kinds = Mapping[str, Callable[[], AgentKind[Any]]]
 

@@ -31,7 +31,7 @@ from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.store.base import StoreFull
 
 from .address import AddressProgram, Interface

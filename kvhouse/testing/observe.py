@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Any
 
-from kvagents.framework.claims.claim import CLAIMS, Claim
+from kvagents.framework.claims.claim import Claim
 from kvagents.framework.past.client import Past
 from kvnode.cli.commands.doctor_agents import open_error_findings
 from kvnode.client import Client, Reading
@@ -18,7 +18,7 @@ from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.model.holds import Decision
-from kvnode.model.hosts import HOSTS, Standing
+from kvnode.model.hosts import CLAIMS, HOSTS, Standing
 from kvnode.model.outcomes import record_of
 from kvnode.model.points import Points
 from kvnode.model.sources import Quality, Source

@@ -8,11 +8,12 @@ from ipaddress import IPv4Network
 from typing import Final
 
 from kvagents.framework import values_below
-from kvagents.framework.toolbox.inbox import INBOX, Answer, Question
+from kvagents.framework.toolbox.inbox import Answer, Question
 from kvagents.framework.toolbox.inbox_writes import answer_question
 from kvagents.inv.presence.phones import Look, Neighbour
 from kvnode.client import Client
 from kvnode.data.clock import SYSTEM
+from kvnode.model.effects import INBOX
 
 from .network import ROUTER, Network, running_place
 

@@ -31,7 +31,8 @@ from kvnode.cli.halfway import halfway, step
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.model.sources import SOURCES, STATUS, state_of
+from kvnode.data.subtrees import SOURCES
+from kvnode.model.sources import STATUS, state_of
 from kvnode.model.trial import TRIAL, HandOver, HouseTrial, hand_overs_in
 
 FOLLOW_S: Final = 30.0

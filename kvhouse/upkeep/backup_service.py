@@ -18,8 +18,8 @@ from kvhouse.host.hosts import Layout
 from kvhouse.host.lineup import Nightly, Watched
 from kvhouse.upkeep.health import HealthReporter
 from kvnode.client import connect
+from kvnode.data.system.user_folders import NODE_VARIABLE
 from kvnode.security.identity import KEY
-from kvnode.service.compose import NODE_VARIABLE
 
 FIRST_BACKUP_S: Final = 60.0
 """A backup that was missed while the machine was off is made this long after the start."""

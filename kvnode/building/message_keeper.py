@@ -17,7 +17,8 @@ from typing import Any, Final
 import anyio
 
 from kvnode.codec.values import ValueCodecError, pack
-from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify, Now
 from kvnode.core.messages import Event
 from kvnode.core.path import Path, PathError
 from kvnode.core.policy import NEWEST, read

@@ -7,12 +7,14 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kvnode.codec.values import ValueCodecError, unpack
-from kvnode.core.effects import Change, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused
 from kvnode.core.entry import Siblings
 from kvnode.core.path import Path
 from kvnode.core.state import State
 from kvnode.data.checking.budget import Budget
 from kvnode.model import value_types as types
+from kvnode.model.points import TYPES
 
 
 class TypeGuard:
@@ -22,7 +24,7 @@ class TypeGuard:
         self._tree: Final = state.tree
         self._index: Final = types.TypeIndex()
         self._changed: Final = state.types_changed
-        self._changed.update(siblings[0].key for _, siblings in state.tree.scan(types.TYPES))
+        self._changed.update(siblings[0].key for _, siblings in state.tree.scan(TYPES))
 
     def concerns(self, changes: Sequence[Change]) -> bool:
         """Return whether there is anything to check: a type exists, or one is being written."""
@@ -43,7 +45,7 @@ class TypeGuard:
             path, data = change.path, change.value
             if data is None:
                 continue
-            if path[:2] == types.TYPES:
+            if path[:2] == TYPES:
                 if path not in self._index.entries and (count := count + 1) > types.MAX_TYPES:
                     return Refused("limit", path, f"at most {types.MAX_TYPES} types can be defined")
                 if problem := _definition_problem(path, data, budget):
@@ -70,7 +72,7 @@ def _unfit(entries: list[types.TypeEntry], data: bytes, batch: Budget) -> tuple[
 
 
 def _definition_problem(path: Path, data: bytes, batch: Budget) -> str | None:
-    if path == types.TYPES:
+    if path == TYPES:
         return f"it needs a name, as in {path}.NAME"
     if batch.left < 0:
         return types.TOO_COSTLY

@@ -6,16 +6,16 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from kvnode.codec.values import ValueCodecError, unpack
-from kvnode.core.effects import Change, Notify
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify
 from kvnode.core.path import Path
 from kvnode.core.policy import NEWEST, read
 from kvnode.core.state import State
 from kvnode.data.checking.budget import Budget
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.fencing import is_decision
 from kvnode.model.holds import Intent, Mark
 from kvnode.model.hosts import agent_of
-from kvnode.model.sources import SOURCES
 from kvnode.model.value_types import MAX_STEPS
 from kvnode.node.clients.gate import denied
 from kvnode.node.clients.validation import RequestError

@@ -15,7 +15,6 @@ import asyncclick as click
 from asyncclick.parser import _OptionParser, _ParsingState
 
 from kvnode.cli.arguments.durations import Seconds
-from kvnode.data.system.after_loop import AfterLoop as AfterLoop
 
 from .console import console_of
 from .settings import DEFAULT_TIMEOUT_S, FORMATS, GlobalOptions, settings_of

@@ -31,9 +31,6 @@ class GlobalOptions:
         self.configured: set[Path] = set()
 
 
-Settings = GlobalOptions  # its former name
-
-
 def settings_of(ctx: click.Context) -> GlobalOptions:
     """Return the current global options."""
     found: GlobalOptions = ctx.find_root().obj

@@ -61,10 +61,6 @@ if TYPE_CHECKING:
     from .points import PointState
     from .saved_watch import SavedWatch
     from .trust import Trust
-else:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.reconnect")  # `connect` used to live here
 
 V = TypeVar("V")
 

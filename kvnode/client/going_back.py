@@ -15,7 +15,8 @@ from typing import Final
 from kvnode.codec.client_messages import Row
 from kvnode.core.ticks import Known
 
-from .resume import Dots, key_of_row
+from .guard import Dots
+from .resume import key_of_row
 
 
 class SnapshotCheck:

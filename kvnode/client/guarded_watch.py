@@ -22,8 +22,9 @@ from kvnode.transport.wakeups import clock as loop_clock
 
 from .errors import unavailable
 from .going_back import SnapshotCheck
+from .guard import Dots
 from .items import Uptodate
-from .resume import Dots, Item
+from .resume import Item
 from .session import Session
 from .streams import RESUME_WAIT_S, Scope, WatchStream
 

@@ -11,13 +11,14 @@ from datetime import datetime
 from typing import Any
 
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
 from kvnode.model.groups import result_of_all
 from kvnode.model.holds import HOLDS, MANUAL, MAX_HOLD_S, Decision, Intent, Mark, SafetyHold
 from kvnode.model.outcomes import COMMANDS, Outcome, Result, unmarked
 from kvnode.model.points import Points
-from kvnode.model.sources import ACTION, SOURCES
+from kvnode.model.sources import ACTION
 
 from .entries import Entries
 from .errors import Refused, refused

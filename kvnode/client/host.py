@@ -110,9 +110,6 @@ class ThreadBridge:
             return self._running
 
 
-Host = ThreadBridge  # its former name
-
-
 _hosts: Final[set[ThreadBridge]] = set()
 """The hosts that have a running thread."""
 

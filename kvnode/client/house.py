@@ -8,11 +8,10 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.applied import RECORD
 from kvnode.model.locale import LOCALE, Locale
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES
 from kvnode.model.wording import Wording
 
 from .api import Client

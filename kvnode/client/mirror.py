@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, cast
+from typing import Any, Final, Generic, Protocol, TypeVar, cast
 
 import anyio
 import msgspec
@@ -39,11 +39,6 @@ from .resume import Item
 from .session import Session
 from .streams import RESUME_WAIT_S, Scope, WatchStream
 from .time_limits import time_left, time_limit
-
-if not TYPE_CHECKING:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.resume")  # these names used to live here
 
 V = TypeVar("V")
 W = TypeVar("W")

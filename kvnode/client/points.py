@@ -15,7 +15,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, names_an_end
 from kvnode.model.device_model.functions import whole_of
 from kvnode.model.groups import Group, Member, reading_of, result_of_all
@@ -24,7 +24,7 @@ from kvnode.model.kinds import device_types
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
 from kvnode.model.points import TYPES, Point, Points, may_be_part
 from kvnode.model.quality import Verdict
-from kvnode.model.sources import ACTION, SOURCES, STATUS, Source, declaration_in
+from kvnode.model.sources import ACTION, STATUS, Source, declaration_in
 from kvnode.model.with_groups import WithGroups
 
 from .entries import Entries

@@ -15,7 +15,8 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, decode_answer, framed
 from kvnode.codec.framing import FrameDecoder, FrameError
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, Transport
+from kvnode.transport.base import Transport
+from kvnode.transport.connection import Connection, ConnectionClosed, DialFailed
 from kvnode.transport.names import is_being_looked_up, silence
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport

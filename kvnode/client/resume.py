@@ -39,8 +39,7 @@ from kvnode.codec.client_messages import (
 from kvnode.core.path import Path, path_key
 from kvnode.core.ticks import Known, Ticks
 
-from .guard import Dots as Dots
-from .guard import Guard, Stamps
+from .guard import Dots, Guard, Stamps
 from .guarded_totals import GuardedTotals, packed_total
 from .items import Change, Gap, Uptodate, change_of, gone
 
@@ -57,9 +56,6 @@ class ReadingExtras(NamedTuple):
 
     flags: int
     joined: bytes | None
-
-
-Told = ReadingExtras  # its former name
 
 
 _PLAIN = ReadingExtras(0, None)
@@ -378,6 +374,3 @@ class WatchState:
             if len(bounds) > 2 + _MAX_BOUNDS:
                 self._context.replace(inc, Ticks(bounds[:2] + bounds[-_MAX_BOUNDS:]))
         self._delivered.clear()
-
-
-Mirror = WatchState  # its former name

@@ -17,9 +17,10 @@ from typing import Final, Self
 from kvnode.codec.client_messages import Ranges
 from kvnode.core.path import Path
 
+from .guard import Dots
 from .guarded_watch import GuardedWatch
 from .items import Change, Uptodate, gone
-from .resume import Dots, Item
+from .resume import Item
 from .streams import Scope, WatchStream
 
 _UNHANDLED: Final = "unhandled"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import anyio
 
@@ -17,11 +17,6 @@ from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import CasFailed, refused
 from .items import ABSENT, Absent, Put, Reading, Written
 from .records import plain
-
-if not TYPE_CHECKING:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.counters")  # counters used to live here
 
 MAX_PAUSE_S: Final = 0.02
 """The longest pause between attempts. Pauses are random, so that competing writers fall out of step."""

@@ -1,8 +1,8 @@
 """Encodes and decodes peer messages. A payload is ``[seq, message]``, where `seq` numbers a link's messages (R4).
 
 Versions refer to a table of incarnations, so each name of about twenty bytes is sent once per message instead of once
-per version. An unknown message type is decoded as a bare :class:`~kvnode.core.messages.Message`, which the core ignores
-(R11).
+per version. An unknown message type is decoded as a bare :class:`~kvnode.core.messages.PeerMessage`, which the core
+ignores (R11).
 """
 
 from __future__ import annotations

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from .change import Change as Change
 from .path import Path
 from .ticks import Dot, Incarnation, Ticks
 

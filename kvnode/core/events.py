@@ -9,8 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from . import coverage
+from .change import Change
 from .digests import SendTo
-from .effects import Change, Deliver, Now, Refused
+from .effects import Deliver, Now, Refused
 from .messages import Event
 from .path import Path, Pattern
 from .peer_state import LinkPhase, PeerState

@@ -18,7 +18,8 @@ import msgspec
 
 from . import coverage
 from .acks import Acks
-from .effects import Change, Now
+from .change import Change
+from .effects import Now
 from .path import Path
 from .state import State
 from .system import closed_by, maps_in

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from itertools import repeat
 
 from . import coverage
-from .effects import Change, Now, Wrote
+from .change import Change
+from .effects import Now, Wrote
 from .entry import Version, written_plainly
 from .path import path_key
 from .series import Series

@@ -35,9 +35,6 @@ class PeerMessage(msgspec.Struct, frozen=True, array_like=True):
     """Base of all peer messages."""
 
 
-Message = PeerMessage  # its former name
-
-
 class Hello(PeerMessage, frozen=True, array_like=True, tag=1):
     """The first message on every link, in both directions.
 

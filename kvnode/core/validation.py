@@ -8,7 +8,8 @@ from typing import Final
 import msgspec
 
 from . import coverage
-from .effects import Change, Now, Refused
+from .change import Change
+from .effects import Now, Refused
 from .entry import MAX_DEPTH
 from .msgpack_depth import CONTAINERS, is_too_deep
 from .policy import live

@@ -22,6 +22,3 @@ class UpgradeState(StrEnum):
     """It already runs the installed version."""
     FAILED = "failed"
     """It did not restart, and keeps running."""
-
-
-State = UpgradeState  # its former name

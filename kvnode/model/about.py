@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from kvnode.core.path import Path, PathError
-from kvnode.data.subtrees import ABOUT as ABOUT
 from kvnode.data.text.times import DurationError, parse_duration
 
 HELPERS: Final = Path(("home", "helpers"))

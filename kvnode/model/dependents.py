@@ -12,10 +12,11 @@ from typing import Any, Final
 
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
+from kvnode.data.subtrees import SOURCES
 
 from .points import Points
 from .quality import AgentStatus
-from .sources import SOURCES, STATUS, state_of
+from .sources import STATUS, state_of
 
 
 class PointsByEntry:

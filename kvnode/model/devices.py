@@ -46,6 +46,3 @@ def devices_of(points: Mapping[Path, Point]) -> dict[Path, TypedDevice]:
             below.setdefault(path.parent, []).append(point)
     typed = typed_paths(points.values(), {})
     return {path: TypedDevice(path, type, named_parts(type, path, below.get(path, ()))) for path, type in typed.items()}
-
-
-Device = TypedDevice  # its former name

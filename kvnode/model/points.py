@@ -18,20 +18,20 @@ from typing import Any, Final, TypeVar
 
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 
-from .about import ABOUT, About
+from .about import About
 from .device_model.functions import whole_of
 from .device_model.lookup import DeviceLookup
 from .device_model.thermostats import RANGE, SETPOINT
 from .groups import Group, group_of
 from .kinds import DeviceType
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
-from .point import Limits as Limits
+from .point import Limits, describe
 from .point import Point as Point
-from .point import describe as describe
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
-from .sources import SOURCES, STATUS, Computed, Source, Withdrawn, agent_path, number_in, state_of
+from .sources import STATUS, Computed, Source, Withdrawn, agent_path, number_in, state_of
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -10,14 +10,14 @@ A *point* is a value of the building. Its agent declares it before the first rea
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, Final, Self, TypeVar
 
 from kvnode.core.path import Path
-from kvnode.data.subtrees import SOURCES as SOURCES
+from kvnode.data.subtrees import SOURCES
 
 T = TypeVar("T")
 
@@ -244,32 +244,3 @@ class Quality(StrEnum):
     """The path has no value, or its agent has withdrawn it."""
     UNKNOWN = "unknown"
     """The agent is starting, or its status cannot be read."""
-
-
-# -- for programs written against release 0.2 ------------------------------------------------------------------
-
-Freshness = Quality
-
-
-def freshness(
-    written: datetime | None,
-    source: Source | None,
-    status: Any,
-    now: datetime,
-    *,
-    expired: bool = False,
-    connection_is_down: bool = False,
-) -> Quality:
-    """Rate a value as fresh, stale, lost or missing. New code uses :class:`kvnode.model.points.Points`."""
-    if written is None:
-        return Quality.MISSING
-    if expired or (source is not None and source.is_stale(written, now)):
-        return Quality.STALE
-    if source is not None and (connection_is_down or state_of(status, now) != "running"):
-        return Quality.LOST
-    return Quality.FRESH
-
-
-def is_troubled(config: Path, errors: Container[Path]) -> bool:
-    """Return True if one of these errors concerns the binding at `config` or a connection above it."""
-    return any(Path(config[:size]) in errors for size in range(1, len(config) + 1))

@@ -16,7 +16,7 @@ from kvnode.data.checking.bounded_schema import Schema, shown
 from kvnode.data.checking.budget import Budget, OverBudget
 
 from .kinds import kind
-from .points import TYPES as TYPES
+from .points import TYPES
 
 MAX_TYPES: Final = 1_000
 MAX_DEFINITION_BYTES: Final = 16 << 10

@@ -10,7 +10,8 @@ from kvnode.core.path import Path
 
 from .device_model import Devices, find_devices
 from .groups import Group
-from .points import Point, Points, describe
+from .point import describe
+from .points import Point, Points
 
 _OF_LAMPS: Final = ("brightness", "colour_temp", "colour")
 _OF_THERMOSTATS: Final = ("mode", "setpoint", "setpoint_low", "setpoint_high")

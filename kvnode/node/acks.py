@@ -74,6 +74,3 @@ def missing(level: AckLevel, dot: Dot, replica: Replica, count: int = 1) -> Set[
     if level.kind == "peer":
         return None if len(have) >= level.peers else others - have
     return (own | (others - have)) or None
-
-
-Acknowledged = Replica  # its former name

@@ -13,7 +13,8 @@ from kvnode.data.system.wakeup import Wakeup
 from kvnode.security.rights import rights_of
 from kvnode.security.statements import USER
 from kvnode.transport.address import Address
-from kvnode.transport.base import Listener, ListenFailed
+from kvnode.transport.base import Listener
+from kvnode.transport.connection import ListenFailed
 from kvnode.transport.tcp import TcpTransport
 
 from .config.model import EACH_AGENT, UserSocket

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
     from kvnode.codec.client_messages import Batch, SendEvent
-    from kvnode.core.effects import Change, Notify
+    from kvnode.core.change import Change
+    from kvnode.core.effects import Notify
     from kvnode.data.checking.budget import Budget
     from kvnode.data.errors import Severity
     from kvnode.security.rights import Rights

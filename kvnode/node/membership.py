@@ -31,7 +31,7 @@ from kvnode.security.rights import Rights, rights_of, visit_of
 from kvnode.security.statements import GRANT, NODE, SETTING, USER, Statement, StatementError
 from kvnode.security.trustset import Taken, TrustSet
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.tls import FIRST_BYTE
 

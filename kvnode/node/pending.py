@@ -7,7 +7,8 @@ from typing import Final, Generic, Protocol, TypeVar
 
 import anyio
 
-from kvnode.core.effects import Change, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Wrote
 from kvnode.core.messages import PeerMessage
 
 from .acks import AckLevel

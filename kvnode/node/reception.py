@@ -22,7 +22,7 @@ from kvnode.codec.client import WireError, first_frame
 from kvnode.codec.client_messages import ClientHello
 from kvnode.codec.framing import FrameError
 from kvnode.security.greeting import Stranger
-from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.tls import FIRST_BYTE, HANDSHAKE_FAILURE, TlsFailed
 

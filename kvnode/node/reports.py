@@ -27,9 +27,6 @@ class ActiveReport:
     last: int
 
 
-Row = ActiveReport  # its former name
-
-
 class Reports:
     """Reports by kind and subject. `dropped` counts evictions."""
 

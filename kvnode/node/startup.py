@@ -32,7 +32,8 @@ from kvnode.store.memory import MemoryStore
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_store import WalStore, log_bytes_within
 from kvnode.transport.address import Address
-from kvnode.transport.base import Listener, ListenFailed
+from kvnode.transport.base import Listener
+from kvnode.transport.connection import ListenFailed
 from kvnode.transport.tcp import TcpTransport
 
 from .clock import NodeClock

@@ -403,6 +403,3 @@ def merged(batch: Sequence[Persist]) -> Persist:
     whole = Batch(batch)
     content = (whole.rows, whole.known, whole.meta, whole.quarantine, whole.past)
     return Persist(batch[-1].token, *content, dense=_is_dense(batch), catching_up=whole.catching_up)
-
-
-Commits = Store  # its former name

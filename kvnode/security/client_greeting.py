@@ -6,7 +6,7 @@ import ssl
 from functools import cache
 
 from kvnode.codec import greeting as g
-from kvnode.transport.base import Connection
+from kvnode.transport.connection import Connection
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.tls import start_tls
 

@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Final
 
 from kvnode.data.system.entry_points import AGENTS, installed
-from kvnode.data.system.user_folders import NODE_VARIABLE as NODE_VARIABLE
 from kvnode.service.containers import PROFILES_VARIABLE, PROJECT_VARIABLE
 
 PROGRAM_VARIABLE: Final = "KV_COMPOSE_PROGRAM"

@@ -14,8 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvnode.data.system.user_folders import SANDBOX, config_home, sandbox, state_home
-from kvnode.service import compose
+from kvnode.data.system.user_folders import NODE_VARIABLE, SANDBOX, config_home, sandbox, state_home
 from kvnode.service.errors import NOT_FOUND, REFUSED, USAGE, ServiceError
 from kvnode.service.unit import AGENT_STATE, HOMES, HOUSE_MARK, PROGRAM_START_S, STATE
 from kvnode.service.whereabouts import barrier, code, source, sudo
@@ -44,7 +43,7 @@ class Places:
             return cls(False, SYSTEM_UNITS, SYSTEM_CONFIGS, FilePath(STATE))
         config = config_home(env)
         state = state_home(env) / "kvnode"
-        if node := env.get(compose.NODE_VARIABLE):  # its container must not see the folder of the admin key
+        if node := env.get(NODE_VARIABLE):  # its container must not see the folder of the admin key
             return cls(True, config / "systemd/user", state / node, state, node)
         return cls(True, config / "systemd/user", config / "kvnode", state)
 
@@ -53,7 +52,7 @@ class Places:
         """Return the requested locations. The default is the system's for root, and otherwise the user's."""
         if user is None:
             is_root = hasattr(os, "geteuid") and os.geteuid() == 0
-            user = not is_root or bool(os.environ.get(compose.NODE_VARIABLE))
+            user = not is_root or bool(os.environ.get(NODE_VARIABLE))
         return cls.of(user, os.environ)
 
     @property
@@ -100,9 +99,6 @@ class InstallPlan:
             parts = [f"# {path}\n{text}" for path, text in self.files]
             return "\n".join([*parts, *(f"# {' '.join(words)}" for words in self.commands)])
         return "\n".join([*(f"wrote {path}" for path, _ in self.files), *(f"next: {hint}" for hint in self.hints)])
-
-
-Plan = InstallPlan  # its former name
 
 
 def is_below_home(program: str, code: Sequence[FilePath]) -> bool:

@@ -17,8 +17,6 @@ from kvnode.service.installed_unit import InstalledUnit, typed, typed_systemctl
 from kvnode.service.installer import Installer
 from kvnode.service.systemd_installer import SystemdInstaller
 
-__all__ = ["Installation", "InstalledUnit", "how_to_run", "installed_units", "installer_for", "typed"]
-
 
 def installer_for(places: Places) -> Installer:
     """Return the installer of the services in `places`."""

@@ -101,9 +101,6 @@ class DeviceClass:
     modules: Sequence[str] = ()
 
 
-Device = DeviceClass  # its former name
-
-
 DEVICES: Final = {
     "serial": DeviceClass(
         ("ttyUSB", "ttyACM", "ttyAMA", "ttyS", "ttySC", "tty*"),

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Final
 
 import kvnode
-from kvnode.service.compose import NODE_VARIABLE, in_project
+from kvnode.data.system.user_folders import NODE_VARIABLE
+from kvnode.service.compose import in_project
 
 SECURE_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 """sudo's search path (``secure_path``). It does not include virtual environments."""

@@ -18,11 +18,7 @@ from .memory import MemoryDisk, MemoryStore, Snapshot
 from .sqlite import SqliteStore
 from .wal_store import WalStore
 
-LoggedStore = WalStore
-"""The former name."""
-
 __all__ = [
-    "LoggedStore",
     "MemoryDisk",
     "MemoryStore",
     "NoStore",

@@ -11,6 +11,8 @@ import os
 from collections.abc import Iterator
 from typing import BinaryIO, Final
 
+from kvnode.data.system.private_files import FILE_MODE, sync_directory
+
 from . import files
 from .base import StoreError, StoreExists, StoreReadOnly
 from .fold import whole_copy
@@ -59,7 +61,7 @@ def receive(target: str, *, overwrite: bool = False) -> Iterator[BinaryIO]:
     :class:`.base.StoreError`.
     """
     with _part(target, overwrite=overwrite) as part:
-        fd = os.open(part, os.O_CREAT | os.O_EXCL | os.O_WRONLY, files.FILE_MODE)
+        fd = os.open(part, os.O_CREAT | os.O_EXCL | os.O_WRONLY, FILE_MODE)
         with open(fd, "wb") as file:
             yield file
             file.flush()
@@ -92,7 +94,7 @@ def _part(target: str, *, overwrite: bool) -> Iterator[str]:
         except BaseException:
             _remove(part)
             raise
-        files.sync_directory(os.path.dirname(target))
+        sync_directory(os.path.dirname(target))
 
 
 def _remove(path: str) -> None:

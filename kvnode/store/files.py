@@ -21,10 +21,7 @@ import sqlite3
 from collections.abc import Callable
 from typing import BinaryIO, Final
 
-from kvnode.data.system.private_files import FILE_MODE as FILE_MODE
-from kvnode.data.system.private_files import inherit
-from kvnode.data.system.private_files import new_file as new_file
-from kvnode.data.system.private_files import sync_directory as sync_directory
+from kvnode.data.system.private_files import FILE_MODE, inherit, new_file, sync_directory
 
 from .checksums import Tally
 from .migrations import migrate

@@ -86,9 +86,6 @@ class CheckReport:
         return not self.errors
 
 
-Report = CheckReport  # its former name
-
-
 class _Collector:
     """A collector for the findings of a check."""
 

@@ -11,7 +11,8 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from . import files
+from kvnode.data.system.private_files import new_file
+
 from .base import StoreLocked, from_os_error
 
 _flock: Callable[[int], None] | None
@@ -51,7 +52,7 @@ class FileLock:
     def _open(self) -> int:
         path = f"{self._store_path}.lock"
         try:
-            return files.new_file(path)
+            return new_file(path)
         except FileExistsError:
             return os.open(path, os.O_RDWR | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_NOFOLLOW", 0))
 

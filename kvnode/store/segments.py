@@ -20,6 +20,7 @@ from typing import BinaryIO, Final
 
 from kvnode.core.history import Past
 from kvnode.core.ticks import Incarnation, Ticks
+from kvnode.data.system.private_files import new_file, sync_directory
 
 from . import files
 from .base import StoreDamaged
@@ -206,10 +207,10 @@ def create(segments: Sequence[Segment], *, anew: bool) -> None:
             new = f"{segment.path}.new"
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(new)
-            os.close(files.new_file(new))
+            os.close(new_file(new))
             os.replace(new, segment.path)
         files.make_private(segment.path)
-    files.sync_directory(os.path.dirname(segments[0].path))
+    sync_directory(os.path.dirname(segments[0].path))
 
 
 def remove(segments: Sequence[Segment]) -> None:

@@ -14,7 +14,8 @@ from typing import Any, Final
 import anyio
 
 from kvnode.codec.values import pack, unpack
-from kvnode.core.effects import Change, Now, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Wrote
 from kvnode.core.path import Path
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica
@@ -26,7 +27,8 @@ from kvnode.node.peers.liveness import LivenessLimits
 from kvnode.node.peers.manager import Peers
 from kvnode.store.memory import MemoryDisk, MemoryStore
 from kvnode.transport.address import Address, parse_address, parse_peer
-from kvnode.transport.base import Connection, Transport
+from kvnode.transport.base import Transport
+from kvnode.transport.connection import Connection
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.memory import MemoryTransport
 

@@ -17,7 +17,7 @@ from typing import Final, Self
 
 import kvnode
 from kvnode.cli.launcher import SWITCH
-from kvnode.cli.processes.ports import free_port as free_port  # re-exported for tests
+from kvnode.cli.processes.ports import free_port as free_port  # the example agent's tests import it from here
 from kvnode.data.system.user_folders import COMPOSE_DIR
 
 START_TIMEOUT_S: Final = 60.0

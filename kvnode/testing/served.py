@@ -18,7 +18,8 @@ from kvnode.node.clients.admin import Inspector
 from kvnode.node.clients.limits import ClientLimits
 from kvnode.node.clients.server import ClientServer
 from kvnode.transport.address import parse_address
-from kvnode.transport.base import Connection, ConnectionClosed, Transport
+from kvnode.transport.base import Transport
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks

@@ -16,16 +16,8 @@ import anyio.lowlevel
 
 from kvnode.codec.framing import FrameDecoder, frame
 from kvnode.transport.address import Address
-from kvnode.transport.base import (
-    MAX_QUEUED_BYTES,
-    Connection,
-    ConnectionClosed,
-    DialFailed,
-    Handler,
-    Listener,
-    ListenFailed,
-    Transport,
-)
+from kvnode.transport.base import Handler, Listener, Transport
+from kvnode.transport.connection import MAX_QUEUED_BYTES, Connection, ConnectionClosed, DialFailed, ListenFailed
 from kvnode.transport.tasks import background_tasks
 
 Check = Callable[[Transport, Address], Awaitable[None]]

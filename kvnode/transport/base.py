@@ -8,24 +8,8 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Final, Protocol
 
 from .address import Address
-from .connection import MAX_QUEUED_BYTES, Connection, ConnectionClosed, DialFailed, ListenFailed, TransportError
-from .stream import StreamConnection
+from .connection import Connection, ConnectionClosed
 from .tasks import background_tasks
-
-__all__ = [
-    "MAX_QUEUED_BYTES",
-    "Connection",
-    "ConnectionClosed",
-    "DialFailed",
-    "Handler",
-    "ListenFailed",
-    "Listener",
-    "StreamConnection",
-    "Transport",
-    "TransportError",
-    "handle",
-    "running",
-]
 
 MAX_CONNECTIONS: Final = 1024
 """The maximum number of concurrent connections per listener. Others are closed on arrival."""

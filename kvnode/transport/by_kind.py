@@ -6,7 +6,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Final
 
 from .address import Address
-from .base import Connection, Listener, Transport
+from .base import Listener, Transport
+from .connection import Connection
 from .tcp import TcpTransport
 
 if TYPE_CHECKING:

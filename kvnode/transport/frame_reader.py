@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from kvnode.codec.framing import MAX_PAYLOAD_BYTES, FrameDecoder
-from kvnode.transport.base import Connection
+from kvnode.transport.connection import Connection
 
 FIRST_PAYLOAD_BYTES: Final = 1024 * 1024
 """The size limit of a connection's first frame, which identifies the caller."""

@@ -16,7 +16,9 @@ import anyio.lowlevel
 from anyio.abc import ByteStream
 
 from .address import Address
-from .base import MAX_CONNECTIONS, Connection, DialFailed, Handler, ListenFailed, StreamConnection, handle, running
+from .base import MAX_CONNECTIONS, Handler, handle, running
+from .connection import Connection, DialFailed, ListenFailed
+from .stream import StreamConnection
 
 PIPE_BYTES: Final = 64 * 1024
 """The number of bytes in flight at which the sender blocks, like the size of a socket buffer."""

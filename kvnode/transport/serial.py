@@ -12,7 +12,8 @@ import anyio.lowlevel
 from kvsat.wire.link import DOWN
 
 from .address import Address
-from .base import MAX_CONNECTIONS, Connection, DialFailed, Handler, ListenFailed, handle, running
+from .base import MAX_CONNECTIONS, Handler, handle, running
+from .connection import Connection, DialFailed, ListenFailed
 from .serial_line import SerialLine
 from .serial_port import PortError
 

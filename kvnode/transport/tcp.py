@@ -21,16 +21,8 @@ from anyio.abc import SocketAttribute, SocketListener, SocketStream
 
 from .address import Address
 from .asyncio_stream import connection_over
-from .base import (
-    ACCEPT_RETRY_S,
-    MAX_CONNECTIONS,
-    Connection,
-    DialFailed,
-    Handler,
-    ListenFailed,
-    handle,
-    running,
-)
+from .base import ACCEPT_RETRY_S, MAX_CONNECTIONS, Handler, handle, running
+from .connection import Connection, DialFailed, ListenFailed
 from .multihomed import connect_any, listen_on
 from .names import resolve, silence
 from .unix_asyncio import over_transport

@@ -10,8 +10,8 @@ from kvagents.framework.running.survey import survey
 from kvagents.hass.adopted.entries import Entity
 from kvagents.hass.adopted.parts import EntityState
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.device_model import Devices, find_devices
-from kvnode.model.sources import SOURCES
 from tests.agents.esphome.test_mapping import PORCH, points
 from tests.agents.hass.test_adopted import KITCHEN, ROOT, adopted, plug
 from tests.support.adopted import points_of

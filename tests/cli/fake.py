@@ -15,8 +15,7 @@ from kvnode.client.items import ABSENT, OMITTED, Change, Del, EventItem, Gap, Pu
 from kvnode.core.hlc import stamp_of
 from kvnode.core.path import Path, Pattern, path_key
 from kvnode.core.ticks import Dot
-from kvnode.model.about import ABOUT
-from kvnode.model.sources import SOURCES
+from kvnode.data.subtrees import ABOUT, SOURCES
 
 INC = "a~0123456789abcdef"
 OTHER = "b~fedcba9876543210"

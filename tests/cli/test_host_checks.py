@@ -16,7 +16,7 @@ from kvnode.data.system.kind_files import servers_of
 from kvnode.data.system.time_source import TimeSource
 from kvnode.service import holders, host_checks, install
 from kvnode.service.install import Places
-from kvnode.service.installation import InstalledUnit
+from kvnode.service.installed_unit import InstalledUnit
 from kvnode.service.local_servers import how_to_outlast
 from kvnode.service.needs import DeviceFile, ListeningPort, PrivateServer, ProgramNeeds, SecretFile, ServiceAccount
 from kvnode.service.unit import AgentUnit, Unit, steward_text

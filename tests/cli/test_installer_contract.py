@@ -7,6 +7,7 @@ import json
 import pytest
 
 from kvnode.cli.main import main
+from kvnode.data.system.user_folders import NODE_VARIABLE
 from kvnode.node.config.load import load
 from kvnode.service import compose, install
 from kvnode.service.errors import ServiceError
@@ -26,7 +27,7 @@ def installer(request, tmp_path, monkeypatch) -> Installer:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.setenv("KV_NODE", f"unix:{tmp_path}/none")
     if request.param == "compose":
-        monkeypatch.setenv(compose.NODE_VARIABLE, "attic")
+        monkeypatch.setenv(NODE_VARIABLE, "attic")
     return installer_for(Places.chosen(True))
 
 

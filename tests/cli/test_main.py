@@ -16,10 +16,10 @@ import asyncclick as click
 import pytest
 
 from kvnode.cli.arguments.elsewhere import NAMES
-from kvnode.cli.command import AfterLoop
 from kvnode.cli.errors import EXIT_MEANING, CliError, Exit, explain, unwrap
 from kvnode.cli.main import COMMANDS, FIRST_WEEK, main, root
 from kvnode.client import errors
+from kvnode.data.system.after_loop import AfterLoop
 from kvnode.data.system.extras import install_command
 from tests.cli.conftest import Result
 from tests.cli.fake import FakeClient, reading

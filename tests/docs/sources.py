@@ -1,4 +1,4 @@
-"""What the sources define, read without importing them: a module that has moved is not found by its former name."""
+"""What the sources define, read without importing them."""
 
 from __future__ import annotations
 

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import re
+from importlib import import_module
 
 from kvnode.codec import client_messages
 from kvnode.core import messages
 from tests.docs.sources import ROOT
-from tests.support import offered
 
 PAGE = (ROOT / "docs/reference/compatibility.md").read_text(encoding="utf-8")
 
 
-def test_the_names_for_new_programs_are_offered() -> None:
+def test_the_names_for_new_programs_exist() -> None:
     rows = re.findall(r"(?m)\| `(kv[\w.]+)` \| (.*) \|$", PAGE)
-    advised = {f"name {module}:{name}" for module, names in rows for name in re.findall(r"\w+", names)}
-    assert "name kvnode.client:connect" in advised
-    assert advised - {line.partition("(")[0] for line in offered.listed()} == set()
+    advised = [(module, name) for module, names in rows for name in re.findall(r"\w+", names)]
+    assert ("kvnode.client", "connect") in advised
+    assert [(module, name) for module, name in advised if not hasattr(import_module(module), name)] == []
 
 
 def test_peers_and_clients_can_use_the_promised_protocol() -> None:

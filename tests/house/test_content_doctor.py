@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -16,7 +17,7 @@ from tests.failover.advice import is_served
 from tests.failover.lan import ADDRESS, ROUTER, Host, Machine, make_switch, until
 from tests.failover.test_real_hosts import run_apart
 
-OFFERED = (Path(__file__).parents[1] / "fixtures/releases/offered.txt").read_text().splitlines()
+SUBTREES = (Path(__file__).parents[2] / "docs/reference/subtrees.md").read_text(encoding="utf-8")
 HOUSE = {
     "zone": "Europe/Berlin",
     "locale": "de-DE",
@@ -43,7 +44,8 @@ def test_with_every_setting_and_after_a_childs_refused_command(capfd) -> None:
 
 
 def test_no_documented_subtree_is_unknown() -> None:
-    tops = {line.split(".")[1] for line in OFFERED if line.startswith("entry @.")}
+    tops = set(re.findall(r"`@\.([a-z_]+)", SUBTREES))
+    assert "sources" in tops
     assert not [line for top in tops for line in system_mistakes(TreePath(("@", top)), {}) if "reads" in line]
 
 

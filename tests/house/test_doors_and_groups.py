@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from kvagents.framework.running.rights import rights_from
 from kvagents.hass.devices import devices_of
 from kvagents.hass.values import read_values
 from kvagents.homekit.selection import Spec, select
@@ -17,7 +18,7 @@ from kvhouse.files.folder import merge
 from kvhouse.planning import roster
 from kvhouse.planning.checks import Checked, check
 from kvhouse.planning.device_checks import index_of
-from kvhouse.planning.grants import rights_from, wanted_grants
+from kvhouse.planning.grants import wanted_grants
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path, Pattern
 from kvnode.model.device_model import find_devices

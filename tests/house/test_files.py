@@ -8,6 +8,7 @@ from pathlib import Path as FilePath
 import jsonschema
 import pytest
 
+from kvagents.framework.running.rights import MAX_BYTES, orphaned
 from kvhouse.commands.backup import _restore
 from kvhouse.editing.renaming import Rename, with_keys
 from kvhouse.files.compiling import compile_house
@@ -145,8 +146,8 @@ def test_the_hold_of_a_removed_safety_rule_is_found() -> None:
     safe = TEXT.replace("    else: {lamp: false}\n", "    level: safety\n")
     held, wanted = (grants.wanted_grants(checked(text)) for text in (safe, TEXT))
     holds = [P("@.holds.home.hall.lamp.set.hall"), P("@.holds.home.pump.set.other")]
-    assert grants.orphaned(holds, held, wanted) == holds[:1]
-    assert grants.orphaned(holds, held, held) == []
+    assert orphaned(holds, held, wanted) == holds[:1]
+    assert orphaned(holds, held, held) == []
 
 
 @pytest.mark.parametrize(("writer", "must_be_unchanged"), [("owner", True), ("mqtt-house", False)])
@@ -161,7 +162,7 @@ def test_an_agent_that_rewrites_its_entry_does_not_stop_the_removal(writer: str,
 def test_the_rights_for_many_values_fit_a_statement() -> None:
     lamps = [f"  home.lamps.n{n}: {{kind: light, set: true, knx: {{address: 1/1/{n}}}}}\n" for n in range(250)]
     rules = grants.wanted_grants(checked("agents:\n  knx: {host: knx.lan}\nvalues:\n" + "".join(lamps)))["knx-house"]
-    assert len(json.dumps(rules)) <= grants.MAX_BYTES
+    assert len(json.dumps(rules)) <= MAX_BYTES
     assert writes(rules, "home.lamps.n249")
     assert not writes(rules, "home.door")
 

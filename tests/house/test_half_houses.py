@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from kvagents.framework.toolbox.moved_in import REPORT
 from kvagents.hass.adopted.entries import Adoption, Entity
 from kvagents.hass.adopted.parts import EntityState
-from kvhouse.importing.house import REPORT
 from kvhouse.importing.report import WIDTH
 from kvnode.core.path import Path
 from tests.house.test_moved_in import BUS, SHUT, MovedIn, automations, entity, on

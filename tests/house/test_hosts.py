@@ -12,9 +12,10 @@ import yaml
 
 from bench.calls import Calls
 from bench.house.hotel import building
-from kvhouse.files.compiling import House, compile_house
+from kvhouse.files.compiling import compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
+from kvhouse.files.model import House
 from kvhouse.host import joining
 from kvhouse.host.hosts import Layout, Settings, lineup
 from kvhouse.host.lineup import Request

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import msgspec
 
-from kvhouse.files.compiling import House, compile_house
+from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
+from kvhouse.files.model import House
 from kvhouse.host.hosts import Settings
 from kvhouse.host.leaving import departure_warnings
 from kvhouse.planning.roster import hosts_record

@@ -12,10 +12,11 @@ import anyio
 import pytest
 
 from kvagents.framework.running.survey import survey
+from kvagents.framework.toolbox.moved_in import REPORT
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
-from kvhouse.importing.house import REPORT, Imported
+from kvhouse.importing.house import Imported
 from kvhouse.planning.checks import Checked, check
 from kvnode.cli.main import main
 from kvnode.core.path import Path

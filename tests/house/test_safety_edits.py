@@ -6,9 +6,10 @@ import json
 
 import pytest
 
+from kvagents.framework.running.rights import rights_from
 from kvagents.framework.running.survey import survey
 from kvhouse.files.placing import hosts_of
-from kvhouse.planning import applying, grants, roster
+from kvhouse.planning import applying, roster
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path
 from tests.house.plugs import plugs_at
@@ -52,7 +53,7 @@ def test_a_rule_that_does_not_run_keeps_its_right_to_hold(edit: dict, may_hold: 
         return roster.rights(survey(entries), Tree({}, None, [], held, False), house.agents)
 
     after = rights(house.entries | edit, rights(house.entries, {}))
-    assert grants.rights_from(after["rules-house"]).may(HOLD, "write") == may_hold
+    assert rights_from(after["rules-house"]).may(HOLD, "write") == may_hold
     assert rights(house.entries | edit, after) == after
 
 

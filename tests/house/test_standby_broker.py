@@ -10,12 +10,12 @@ from pathlib import Path as FilePath
 
 import pytest
 
+from kvagents.framework.running.rights import rights_from
 from kvagents.mqtt.io.refusals import MAX_NAMED, REPEATED, Refusals
 from kvagents.mqtt.passwords import Hash, parse_password_file, password_file
 from kvhouse.host.broker_files import broker_here
 from kvhouse.host.hosts import Layout, Settings
 from kvhouse.host.inheritance import inheritance_in, off_the_address
-from kvhouse.planning.grants import rights_from
 from kvhouse.planning.roster import placement
 from kvnode.model.dialling import Caller, callers_in
 from kvnode.model.health import HostHealth

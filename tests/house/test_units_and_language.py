@@ -16,9 +16,11 @@ from kvhouse.files.compiling import compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
 from kvhouse.planning.device_checks import unit_problems
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT
+from kvnode.model.about import About
 from kvnode.model.locale import LOCALE, Locale
-from kvnode.model.points import Points, describe
+from kvnode.model.point import describe
+from kvnode.model.points import Points
 from kvnode.model.sources import Source
 from kvnode.model.wording import Wording
 from tests.agents.rules.house import HOUSE, ROOT

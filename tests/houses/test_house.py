@@ -9,7 +9,7 @@ import anyio.abc
 import pytest
 
 from kvagents.framework import AgentKind, Config, Feed, Input, Link, Plan, read_input
-from kvhouse.testing import Channel, Device, House, Program, ScenarioError, play, run_house
+from kvhouse.testing import Channel, House, Program, ScenarioError, SimulatedDevice, play, run_house
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
@@ -149,7 +149,7 @@ def test_a_suspension_stops_timers_but_not_the_steady_clock() -> None:
     assert ends == {"timer": pytest.approx(130, abs=0.1), "steady": pytest.approx(110.5, abs=0.6)}
 
 
-class Gauge(Device):
+class Gauge(SimulatedDevice):
     """A plug-in's device. It answers each connection with the value of its only sensor."""
 
     kind, roles = "gauge", ("sensor",)

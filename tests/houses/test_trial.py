@@ -10,13 +10,13 @@ import anyio
 import pytest
 
 from kvagents.framework import Failed, ask
-from kvagents.framework.toolbox.inbox import INBOX
 from kvagents.framework.tree.reads import values_below
 from kvagents.rules.trial.report import read_report
 from kvagents.rules.trial.tally import Tally, tally_of
 from kvhouse.testing import House, run_house
 from kvnode.codec.values import from_json
 from kvnode.core.path import Path
+from kvnode.model.effects import INBOX
 from kvnode.model.trial import HELD_BACK, TRIAL, HandOver, HouseTrial, hand_overs_in
 from tests.houses.test_house import Diarist
 

@@ -13,9 +13,10 @@ import pytest
 
 from kvagents.framework.claims.claim import Terms
 from kvagents.framework.claims.process import Process
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import until
 from kvnode.cli.processes.proxy import proxy
 from kvnode.client import connect

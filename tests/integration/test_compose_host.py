@@ -15,7 +15,7 @@ from distribution.dist import write_compose
 from distribution.images import Image
 from kvagents.framework.claims.process import Process
 from kvnode.data.system.entry_points import AGENTS, installed
-from kvnode.data.system.user_folders import CONTAINERS_LINK
+from kvnode.data.system.user_folders import CONTAINERS_LINK, NODE_VARIABLE
 from kvnode.service import compose
 from kvnode.service.containers import read_settings
 from kvnode.service.install import Places
@@ -35,7 +35,7 @@ pytestmark = pytest.mark.integration
 def folder(kv, tmp_path_factory, monkeypatch):
     """The machine's folder. `kv` runs as in the service admin."""
     top = tmp_path_factory.mktemp("c")
-    monkeypatch.setenv(compose.NODE_VARIABLE, "attic")
+    monkeypatch.setenv(NODE_VARIABLE, "attic")
     monkeypatch.setenv("XDG_STATE_HOME", str(top))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(top / "config"))
     monkeypatch.setenv("KV_NODE", f"unix:{top}/kvnode/attic.sock")
@@ -147,9 +147,9 @@ def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_pa
     monkeypatch.chdir(tmp_path)
     shutil.rmtree(folder)
     monkeypatch.setenv("COMPOSE_PROFILES", "")
-    monkeypatch.setenv(compose.NODE_VARIABLE, "shed")
+    monkeypatch.setenv(NODE_VARIABLE, "shed")
     assert "set KV_NAME" in kv("restore attic.tar", expect=2)
-    monkeypatch.setenv(compose.NODE_VARIABLE, "attic")
+    monkeypatch.setenv(NODE_VARIABLE, "attic")
     assert "add broker,rules to COMPOSE_PROFILES" in kv("restore attic.tar")
     start_node()
     assert kv("get home.kept") == "42"
@@ -220,9 +220,7 @@ def test_settings_are_read_as_compose_reads_them(tmp_path):
 
 
 def test_stored_commands_are_read():
-    env = {compose.NODE_VARIABLE: "attic"} | dict.fromkeys(
-        ("HOME", "XDG_STATE_HOME"), f"{ROOT}/tests/fixtures/containers-1"
-    )
+    env = {NODE_VARIABLE: "attic"} | dict.fromkeys(("HOME", "XDG_STATE_HOME"), f"{ROOT}/tests/fixtures/containers-1")
     assert [" ".join(words) for words in Installation(Places.of(True, env)).commands()] == [
         "node install --name attic --secure",
         "mqtt install --listen 0.0.0.0:1883 --cluster-users",

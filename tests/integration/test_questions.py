@@ -10,9 +10,10 @@ import anyio
 import pytest
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.tree.questions import ask
 from kvnode.client import connect
 from kvnode.core.path import Path

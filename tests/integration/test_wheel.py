@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 from tests.integration.build_context import ROOT, copy_build_context
-from tests.support import offered
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400), pytest.mark.needs("git:checkout")]
 
@@ -73,13 +72,6 @@ def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
     assert {"kvnode/py.typed", "kvagents/py.typed", "kvnode/schema/node.schema.json"} <= inside
 
 
-def test_the_switch_of_the_former_compiled_build_is_harmless(wheel: Path, tmp_path: Path) -> None:
-    build = [sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", str(tmp_path)]
-    run([*build, str(wheel.parents[1] / "context")], tmp_path, HATCH_BUILD_HOOKS_ENABLE="1")
-    assert [file.name for file in tmp_path.glob("*.whl")] == [wheel.name]
-    assert wheel.name.endswith("-py3-none-any.whl")
-
-
 def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     """With nothing but its declared dependencies."""
     place = tmp_path / "venv"
@@ -102,7 +94,6 @@ def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     run([python, "-c", IMPORT_ALL], tmp_path)
     assert "seed 1: ok" in run([python, "-m", "kvnode.testing.sim", "--seed", "1"], tmp_path)
     run([python, "-m", "kvnode.testing.torture", "--help"], tmp_path)
-    run([python, "-P", offered.__file__, "check"], tmp_path)  # nothing that a release has offered is gone
 
 
 IMPORT_ALL = """

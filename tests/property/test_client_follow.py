@@ -20,7 +20,7 @@ from kvnode.codec.client import decode_answer, decode_request, framed, known_of
 from kvnode.codec.follow_messages import Follow
 from kvnode.codec.framing import FrameDecoder
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change as Write
+from kvnode.core.change import Change as Write
 from kvnode.core.effects import Deliver, Notify, Persist, Send
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot

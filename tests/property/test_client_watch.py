@@ -20,7 +20,7 @@ from kvnode.codec.client import cost_of, decode_answer, framed, known_of
 from kvnode.codec.client_messages import DELTA, FULL, RESET, Begin, Marker, Message, Rows
 from kvnode.codec.framing import FrameDecoder
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change as Write
+from kvnode.core.change import Change as Write
 from kvnode.core.effects import Close, Notify, Now, Persist, Send
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.replica import Replica

@@ -13,7 +13,8 @@ from kvnode.codec import peer
 from kvnode.codec.client import decode_answer, encode_part
 from kvnode.codec.client_messages import FULL, Message
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change, Notify
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Versions
 from kvnode.core.path import ROOT, Path, Pattern

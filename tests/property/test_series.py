@@ -14,8 +14,9 @@ from hypothesis import strategies as st
 
 from bench.calls import OwnCalls
 from kvnode.core import coverage, replica, series, tree
+from kvnode.core.change import Change
 from kvnode.core.dot_index import DotIndex
-from kvnode.core.effects import Change, Now
+from kvnode.core.effects import Now
 from kvnode.core.hlc import MAX_STAMP, Clock, stamp_of
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Digest, End, Versions

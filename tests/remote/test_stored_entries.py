@@ -8,7 +8,8 @@ from pathlib import Path
 
 from kvagents.framework.claims.claim import Claim
 from kvnode.client.metering import _view_in
-from kvnode.core.effects import Change, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Now
 from kvnode.core.path import Path as TreePath
 from kvnode.core.system import flagged
 from kvnode.model.health import HostHealth

@@ -21,7 +21,7 @@ from kvnode.testing import transport_contract as contract
 from kvnode.testing.cable import Cable
 from kvnode.testing.processes import run_kv
 from kvnode.transport.address import Address, LineSettings, parse_peer
-from kvnode.transport.base import DialFailed
+from kvnode.transport.connection import DialFailed
 from kvnode.transport.serial import SerialTransport
 from kvnode.transport.serial_line import TEXT_LINES_PER_MINUTE, SerialLine
 from kvnode.transport.serial_port import PortError, SerialPort, read_key

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.sim import PlanError, Step, generate, laws, parse
+from kvnode.testing.sim import PlanError, SimStep, generate, laws, parse
 from kvnode.testing.sim import __main__ as command
 from kvnode.testing.sim.world import World
 
@@ -118,7 +118,7 @@ def test_what_makes_no_sense_is_told_in_a_line(argv: list[str], says: str) -> No
 
 @pytest.mark.parametrize("seed", range(1, 30))
 def test_a_plan_is_its_text(seed: int) -> None:
-    plan = generate(seed).with_steps((*generate(seed).steps, Step(30_000, "clock", ("A", -5))))
+    plan = generate(seed).with_steps((*generate(seed).steps, SimStep(30_000, "clock", ("A", -5))))
     assert parse(str(plan)) == plan
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from kvnode.core import coverage
-from kvnode.testing.sim import Config, Plan, Report, Step, generate, parse, run, run_plan, shrink
+from kvnode.testing.sim import Config, Plan, SimReport, SimStep, generate, parse, run, run_plan, shrink
 from kvnode.testing.sim.faults import FAULTS
 from kvnode.testing.sim.happened import ALL as EFFECTS
 from kvnode.testing.sim.plan import HostPlan, hang_together
@@ -29,7 +29,7 @@ HERE = Path(__file__).parent
 PLANS = sorted((HERE / "plans").glob("*.txt"))
 
 
-def _failure(report: Report) -> str:
+def _failure(report: SimReport) -> str:
     small = shrink(report, budget=60)
     return "\n".join(
         [report.replay, *map(str, report.broken[:5]), f"shrunk to {len(small.plan.steps)} steps:", str(small.plan)]
@@ -37,7 +37,7 @@ def _failure(report: Report) -> str:
 
 
 @cache
-def _run_kept(file: Path) -> Report:
+def _run_kept(file: Path) -> SimReport:
     return run_plan(parse(file.read_text(encoding="utf-8")))
 
 
@@ -170,10 +170,10 @@ def test_a_write_whose_only_copy_is_destroyed_is_excused() -> None:
     """The checker itself: a core that drops such a write without a fault is not."""
     hosts = (HostPlan("A"), HostPlan("B"))
     steps = (
-        Step(100, "backup", ("A",)),
-        Step(200, "cut", ("A", "B", 10_000)),
-        Step(300, "write", ("A", "p.x", "disk")),
-        Step(1_000, "restore", ("A", 10)),
+        SimStep(100, "backup", ("A",)),
+        SimStep(200, "cut", ("A", "B", 10_000)),
+        SimStep(300, "write", ("A", "p.x", "disk")),
+        SimStep(1_000, "restore", ("A", 10)),
     )
     assert run_plan(Plan(1, hosts, (("A", "B"),), steps)).ok
 

@@ -13,8 +13,8 @@ from kvagents.mqtt.adoption.devices import devices_in
 from kvagents.mqtt.adoption.entries import Adoption, area_of
 from kvagents.mqtt.agent import Mqtt
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES
 
 ROOT = Path(("agent", "mqtt", "house"))
 

@@ -14,7 +14,7 @@ from unittest.mock import patch
 
 import pytest
 
-from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, Check
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.framework.testing.habits import HEALTHY_CONTRACT, HUNG_CONTRACT, LATE_CONTRACT

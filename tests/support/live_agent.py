@@ -10,7 +10,8 @@ from typing import Any
 
 import anyio
 
-from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.testing.contract import QUICK, until
 from kvnode.client import Client, connect

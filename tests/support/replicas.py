@@ -15,9 +15,9 @@ import msgspec
 
 from kvnode.codec import peer
 from kvnode.codec.framing import MAX_PAYLOAD_BYTES
+from kvnode.core.change import Change
 from kvnode.core.effects import (
     Acked,
-    Change,
     Close,
     Deliver,
     Effect,

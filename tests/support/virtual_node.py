@@ -20,12 +20,14 @@ import pytest
 import trio.lowlevel
 import trio.testing
 
-from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running.agent import Agent
 from kvhouse.testing.loop import VirtualLoop
 from kvnode.building.service import Node
 from kvnode.client import ABSENT, Client, Reading, connect
 from kvnode.codec.values import pack, unpack
-from kvnode.core.effects import Change, Now, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Refused
 from kvnode.core.path import Path
 from kvnode.core.policy import read
 from kvnode.data.clock import Clock, running_on

@@ -12,8 +12,10 @@ import anyio
 
 from kvnode.transport.address import Address
 from kvnode.transport.asyncio_stream import AsyncioConnection
-from kvnode.transport.base import Connection, StreamConnection, running
+from kvnode.transport.base import running
+from kvnode.transport.connection import Connection
 from kvnode.transport.memory import MemoryListener, MemoryTransport, memory_pair
+from kvnode.transport.stream import StreamConnection
 from kvnode.transport.wakeups import on_asyncio
 
 ADDRESS = Address("memory", path="node")

@@ -23,7 +23,8 @@ from kvagents.framework.cli.console import Console, ConsoleSession, Unreachable,
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below
 from kvagents.framework.cli.storing import store
-from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import ALLOW, Origin, parse_allowed
 from kvagents.framework.toolbox.steps import Ack, Record
 from kvagents.framework.toolbox.text import printable
 from kvnode.client import Del, Put

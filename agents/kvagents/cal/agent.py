@@ -21,7 +21,7 @@ from kvagents.framework import (
     Use,
     checker_for,
 )
-from kvagents.framework.toolbox.http_client import ALLOW
+from kvagents.framework.toolbox.origins import ALLOW
 from kvnode.core.path import Path
 
 

@@ -12,7 +12,8 @@ from xml.sax.saxutils import escape
 
 from kvagents.cal import ics
 from kvagents.framework import Failed, shown
-from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Reply
+from kvagents.framework.toolbox.origins import Origin
 
 MULTIGET: Final = 50
 MAX_PAGES: Final = 1000
@@ -211,6 +212,3 @@ class Collection:
                 return
             await self.pull()
         raise Failed("rejected", "the event keeps changing on the server")
-
-
-Server = CalDavAccount  # its former name

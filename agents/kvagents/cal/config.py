@@ -24,7 +24,7 @@ from kvagents.framework import (
     read_path,
 )
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
-from kvagents.framework.toolbox.http_client import Origin
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.framework.toolbox.steps import AlarmStep, read_steps
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

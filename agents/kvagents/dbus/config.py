@@ -59,9 +59,6 @@ class ItemGlobs(Binding):
     volatile: bool
 
 
-Mirror = ItemGlobs  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class GxItem(Binding):
     """One item of a GX device."""
@@ -69,9 +66,6 @@ class GxItem(Binding):
     name: str
     input: Input | None
     output: Output | None
-
-
-Item = GxItem  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,9 +78,6 @@ class ExportedDevice(Binding):
     instance: int
     values: Mapping[str, Path]
     constants: Mapping[str, Any]
-
-
-Device = ExportedDevice  # its former name
 
 
 @dataclass(frozen=True, slots=True)

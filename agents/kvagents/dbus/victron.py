@@ -20,8 +20,9 @@ from kvagents.framework.driving.drive import drive
 from kvagents.framework.toolbox.read_backs import show_read_back
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.data.system.versions import software
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.sources import Source
 
 SETTINGS: Final = f"{VICTRON}.settings"
 FRESHNESS_CHECK_S: Final = 1.0

@@ -29,7 +29,7 @@ class LineInfo:
 
 
 @dataclass(frozen=True, slots=True)
-class LineSettings:
+class Settings:
     """The settings for a line request. An output keeps its direction and level until it is first set."""
 
     is_output: bool = False
@@ -42,9 +42,6 @@ class LineSettings:
     bias: str | None = None
     drive: str = "push-pull"
     debounce_s: float = 0.0
-
-
-Settings = LineSettings  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,9 +72,6 @@ class GpioLine(Protocol):
         ...
 
 
-Line = GpioLine  # its former name
-
-
 class Chip(Protocol):
     """An open chip. All its methods raise OSError."""
 
@@ -85,7 +79,7 @@ class Chip(Protocol):
         """List all lines."""
         ...
 
-    def request(self, line: int, settings: LineSettings, user: str) -> AbstractAsyncContextManager[GpioLine]:
+    def request(self, line: int, settings: Settings, user: str) -> AbstractAsyncContextManager[GpioLine]:
         """Hold a line exclusively for the duration of the block."""
         ...
 

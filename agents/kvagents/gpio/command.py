@@ -13,7 +13,7 @@ from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, f
 from kvagents.framework.cli.listing import Report, Rows, listing, watching
 
 if TYPE_CHECKING:
-    from kvagents.gpio.chip import Chip, GpioLine, LineInfo, LineSettings
+    from kvagents.gpio.chip import Chip, GpioLine, LineInfo, Settings
 
 USER: Final = "kv gpio"
 
@@ -47,7 +47,7 @@ async def _opened(name: str) -> AsyncGenerator[Chip]:
 
 @asynccontextmanager
 async def _requested(
-    opened: Chip, chip: str, line: str, settings: LineSettings
+    opened: Chip, chip: str, line: str, settings: Settings
 ) -> AsyncGenerator[tuple[LineInfo, GpioLine]]:
     """Find a line by number or name, and hold it for the duration of the block."""
     from kvagents.gpio.chip import find, translating_errors
@@ -59,10 +59,10 @@ async def _requested(
             yield found, requested
 
 
-def _settings(given: dict[str, Any], *, is_output: bool = False, edges: str = "both") -> LineSettings:
-    from kvagents.gpio.chip import LineSettings
+def _settings(given: dict[str, Any], *, is_output: bool = False, edges: str = "both") -> Settings:
+    from kvagents.gpio.chip import Settings
 
-    return LineSettings(is_output, edges, active_low=given["active_low"], bias=given.get("bias"))
+    return Settings(is_output, edges, active_low=given["active_low"], bias=given.get("bias"))
 
 
 @gpio.subcommand("list", examples=("kv gpio list", "kv gpio list pinctrl-rp1 --format json"))

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kvagents.framework import IDENTITY, AttributeProblem, Config, Input, Output, read_input, read_output, read_path
 from kvagents.framework.toolbox.counter import check_reversible, read_preset, read_rate
-from kvagents.gpio.chip import LineSettings
+from kvagents.gpio.chip import Settings
 from kvnode.core.path import Path
 
 OUTPUTS: Final = ("write", "oneshot", "pulse", "pwm")
@@ -36,7 +36,7 @@ class Pin:
     chip_path: Path
     line: int | str
     mode: str
-    settings: LineSettings
+    settings: Settings
     times: Times
     input: Input | None = None
     rate: Input | None = None
@@ -89,9 +89,9 @@ def _as_point(output: Output, dest: Path | None, *, is_switch: bool) -> Output:
     return replace(output, state=output.state or dest, kind="switch" if is_plain else output.kind)
 
 
-def read_settings(attributes: Mapping[str, Any], mode: str) -> LineSettings:
+def read_settings(attributes: Mapping[str, Any], mode: str) -> Settings:
     """Parse the settings for requesting the line."""
-    return LineSettings(
+    return Settings(
         is_output=mode in OUTPUTS,
         edges=attributes.get("edges", "rising") if mode == "count" else "both",
         active_low=attributes.get("active_low", False),

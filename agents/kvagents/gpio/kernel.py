@@ -12,7 +12,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed
-from kvagents.gpio.chip import POLLED, Edge, LineInfo, LineSettings
+from kvagents.gpio.chip import POLLED, Edge, LineInfo, Settings
 from kvnode.data.system.extras import install_command
 
 try:
@@ -110,7 +110,7 @@ class KernelChip:
         ]
 
     @asynccontextmanager
-    async def request(self, line: int, settings: LineSettings, user: str) -> AsyncGenerator[KernelLine]:
+    async def request(self, line: int, settings: Settings, user: str) -> AsyncGenerator[KernelLine]:
         """Request a line."""
         given = gpiod.LineSettings(active_low=settings.active_low)
         if not settings.is_output and (settings.edges != "none" or settings.bias is not None):
@@ -131,7 +131,7 @@ class KernelChip:
 class KernelLine:
     """A line held by this process."""
 
-    def __init__(self, request: Any, line: int, settings: LineSettings) -> None:
+    def __init__(self, request: Any, line: int, settings: Settings) -> None:
         self._request = request
         self._line = line
         self._settings = settings

@@ -10,7 +10,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.gpio.chip import POLLED, Chip, Edge, GpioLine, LineSettings
+from kvagents.gpio.chip import POLLED, Chip, Edge, GpioLine, Settings
 
 LEVEL_POLL_S: Final = 0.05
 """The interval for a line whose level matters. Each reading occupies an I²C bus for a fraction of a millisecond."""
@@ -20,7 +20,7 @@ PULSE_POLL_S: Final = 0.015
 
 @asynccontextmanager
 async def request_line(
-    chip: Chip, number: int, settings: LineSettings, user: str, poll_s: float = LEVEL_POLL_S
+    chip: Chip, number: int, settings: Settings, user: str, poll_s: float = LEVEL_POLL_S
 ) -> AsyncGenerator[GpioLine]:
     """Hold a line for the duration of the block. An input without an interrupt is read every `poll_s`."""
     async with AsyncExitStack() as stack:
@@ -39,7 +39,7 @@ async def request_line(
 class PolledLine:
     """An input with the edges and the debouncing that `settings` ask for. Waiting for edges can be cancelled safely."""
 
-    def __init__(self, raw: GpioLine, settings: LineSettings, poll_s: float, level: bool) -> None:
+    def __init__(self, raw: GpioLine, settings: Settings, poll_s: float, level: bool) -> None:
         self._raw: Final = raw
         self._settings: Final = settings
         self._poll_s: Final = poll_s

@@ -15,7 +15,7 @@ from anyio.abc import ByteStream
 from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework.toolbox.tcp import connect_host
-from kvagents.gpio.chip import Edge, LineInfo, LineSettings
+from kvagents.gpio.chip import Edge, LineInfo, Settings
 from kvnode.data.text.host_port import split_host
 
 MAX_LINE: Final = 1 << 20
@@ -108,7 +108,7 @@ class RemoteChip:
         return [LineInfo(**info) for info in await self.ask("lines")]
 
     @asynccontextmanager
-    async def request(self, line: int, settings: LineSettings, user: str) -> AsyncGenerator[RemoteLine]:
+    async def request(self, line: int, settings: Settings, user: str) -> AsyncGenerator[RemoteLine]:
         """Request a line."""
         made = RemoteLine(self, line)
         await self.ask("request", line=line, settings=asdict(settings), user=user)

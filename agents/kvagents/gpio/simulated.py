@@ -23,7 +23,7 @@ from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
 from kvagents.framework.running.process import until_signal
-from kvagents.gpio.chip import POLLED, LineSettings
+from kvagents.gpio.chip import POLLED, Settings
 from kvagents.gpio.remote import BROKEN, MAX_LINE
 
 NAMES: Final = ("button", "contact", "relay", "meter", "valve", "", "", "")
@@ -48,7 +48,7 @@ class _Line:
     is_output: bool = False
     owner: Hear | None = None
     user: str = ""
-    settings: LineSettings = field(default_factory=LineSettings)
+    settings: Settings = field(default_factory=Settings)
     edges: int = 0
     changes: int = 0
 
@@ -155,7 +155,7 @@ class SimulatedChip:
         if asked["do"] == "pull":
             return self.pull(number, asked["level"])
         if asked["do"] == "request":
-            return self._request(line, owner, LineSettings(**asked["settings"]), asked["user"])
+            return self._request(line, owner, Settings(**asked["settings"]), asked["user"])
         if line.owner is not owner:
             raise OSError(errno.EPERM, f"line {number} was not requested")
         if asked["do"] == "release":
@@ -170,7 +170,7 @@ class SimulatedChip:
                 self.pull(self._wires[number], line.level, self._bounces)
         return None
 
-    def _request(self, line: _Line, owner: Hear, settings: LineSettings, user: str) -> None:
+    def _request(self, line: _Line, owner: Hear, settings: Settings, user: str) -> None:
         if line.owner is not None:
             raise OSError(errno.EBUSY, "Device or resource busy")
         needs_interrupt = settings.edges not in ("none", POLLED) or settings.debounce_s > 0

@@ -37,9 +37,6 @@ class ChangeStep:
     is_last: bool
 
 
-Step = ChangeStep  # its former name
-
-
 def next_step(
     shown: Mapping[str, DiscoveryMessage],
     wanted: Mapping[str, DiscoveryMessage],

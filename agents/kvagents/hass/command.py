@@ -32,8 +32,9 @@ from kvagents.hass.moving import moved
 from kvagents.hass.view import View, entries_of
 from kvnode.client import ABSENT, Client, Del, Put
 from kvnode.core.path import Path, Pattern
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.text.plural import counted
-from kvnode.model.about import ABOUT, About
+from kvnode.model.about import About
 from kvnode.model.kinds import kind, kinds
 from kvnode.model.sources import STATUS, Source, source_of, state_of
 from kvnode.service.installation import how_to_run

@@ -51,9 +51,6 @@ class DiscoveryMessage:
         return _text({**_without_platform(config), **about}) if is_live(config) else ""
 
 
-Message = DiscoveryMessage  # its former name
-
-
 def is_live(config: Config) -> bool:
     """Return True for an entity, False for the stub of a removed one."""
     return len(config) > 1

@@ -8,7 +8,8 @@ from typing import Any
 from kvagents.hass.devices import identity_of
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT
+from kvnode.model.about import About
 
 
 def moved(abouts: Mapping[Path, Any], old: Path, new: Path) -> dict[Path, Any]:

@@ -37,9 +37,6 @@ PORT: Final = 1883
 PASSWORD_BYTES: Final = 12
 
 
-Step = SetupStep  # its former name
-
-
 _NEW_TOKEN: Final = SetupStep(("user", "token", USER, "mqtt", "--clear"))
 
 

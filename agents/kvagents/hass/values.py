@@ -10,7 +10,8 @@ from kvagents.framework.toolbox.topics import value_topic
 from kvnode.core.path import Path, Pattern
 from kvnode.model.about import About
 from kvnode.model.kinds import Kind, KindError, kind
-from kvnode.model.points import Limits, Point, Points, describe
+from kvnode.model.point import Limits, describe
+from kvnode.model.points import Point, Points
 from kvnode.model.sources import Source
 from kvnode.model.with_groups import WithGroups
 

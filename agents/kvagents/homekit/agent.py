@@ -34,12 +34,12 @@ from kvagents.homekit.selection import MOST, LeftOut, Spec, Thing, select
 from kvnode.client import Change, Uptodate, parse_address
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.groups import Group, Member, reading_of
 from kvnode.model.household import Household
 from kvnode.model.points import TYPES
 from kvnode.model.quality import FRESH, Verdict
-from kvnode.model.sources import SOURCES, STATUS
+from kvnode.model.sources import STATUS
 from kvnode.service.needs import ListeningPort, Need
 
 PORT: Final = 27570

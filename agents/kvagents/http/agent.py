@@ -21,7 +21,8 @@ from kvagents.framework import (
     Withheld,
     checker_for,
 )
-from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import ALLOW
 from kvagents.http.config import Resource, plan
 from kvagents.http.poll import Poller
 from kvnode.core.path import Path

@@ -56,7 +56,8 @@ async def _list(console: Console) -> Rows:
 async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
     """Request what an entry describes. Its host is allowed, because it was given on the command line."""
     kind = load_kind("http")
-    from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
+    from kvagents.framework.toolbox.http_client import HttpClient
+    from kvagents.framework.toolbox.origins import ALLOW, Origin, parse_allowed
     from kvagents.http.poll import fetch
 
     entry = {"dest": "value", **entry, "enabled": True} if isinstance(entry, dict) else entry

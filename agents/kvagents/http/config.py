@@ -27,7 +27,8 @@ from kvagents.framework import (
     read_path,
 )
 from kvagents.framework.planning.time_attributes import seconds_of, zone_of
-from kvagents.framework.toolbox.http_client import TIMEOUT_S, Origin
+from kvagents.framework.toolbox.http_client import TIMEOUT_S
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.http.fields import Field, Selector, parse_field
 from kvagents.http.services import HOUR, SERVICES, Quantity
 from kvnode.core.path import Path

@@ -15,7 +15,8 @@ import anyio
 import anyio.to_thread
 
 from kvagents.framework import IDENTITY, Failed, Feed, Link, Written, may_command
-from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Reply
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.http.config import Request, Resource, Value
 from kvagents.http.fields import select
 from kvagents.http.forecast import Forecast

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, Generic, NamedTuple, TypeVar
 
-from kvagents.framework import FullKv
 from kvagents.inv.check import Conflicts
 from kvagents.inv.edit import Draft
 from kvagents.inv.fields import INV, InventoryError
 from kvagents.inv.model import Finding, Inventory
-from kvnode.client import ABSENT, CasFailed, Del, Put, Reading
+from kvnode.client import ABSENT, CasFailed, Client, Del, Put, Reading
 
 ATTEMPTS: Final = 50
 T = TypeVar("T")
@@ -38,16 +37,13 @@ class EditResult(NamedTuple, Generic[T]):
     writes: list[Put | Del]
 
 
-Outcome = EditResult  # its former name
-
-
-async def load(kv: FullKv) -> Snapshot:
+async def load(kv: Client) -> Snapshot:
     """Read all entries."""
     async with kv.tree(INV) as rows:
         return Snapshot([row async for row in rows])
 
 
-async def change(kv: FullKv, edit: Callable[[Draft], T], *, dry_run: bool = False) -> EditResult[T]:
+async def change(kv: Client, edit: Callable[[Draft], T], *, dry_run: bool = False) -> EditResult[T]:
     """Apply `edit`. If another client wrote one of the same entries meanwhile, start over."""
     for _ in range(ATTEMPTS):
         snapshot = await load(kv)

@@ -146,6 +146,3 @@ class Record:
             self.attempts = 0
         if spec.is_service or (outcome.problem is not None and self.attempts < spec.retries):
             self.retry = now + timedelta(seconds=backoff_s(self.attempts, FIRST_RETRY_S, LONGEST_RETRY_S))
-
-
-Outcome = RunEnd  # its former name

@@ -41,8 +41,7 @@ from kvagents.knx.backlog import Backlog
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 from kvagents.knx.gateways import explain
-from kvagents.knx.heard import Hear
-from kvagents.knx.heard import Heard as Heard
+from kvagents.knx.heard import Hear, Heard
 from kvagents.knx.keys import load_keys, sender_address
 from kvagents.knx.read_schedule import LineBudget, NextRead, ReadSchedule
 from kvagents.knx.secure_sender import SenderLinks, advance_sequence, routing_sender
@@ -361,9 +360,6 @@ class KnxConnection:
         """Handle a change of connection state."""
         if state is XknxConnectionState.DISCONNECTED:
             self.lost.set()
-
-
-Connection = KnxConnection  # its former name
 
 
 class _Outlet:

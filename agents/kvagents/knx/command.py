@@ -32,14 +32,15 @@ from kvagents.framework.cli.listing import Report, Rows, listing, watching
 from kvagents.framework.cli.storing import store
 from kvnode.client import Refused
 from kvnode.core.path import Path
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.text.encodings import decode_export
-from kvnode.model.about import ABOUT
 
 if TYPE_CHECKING:
-    from kvagents.knx.bus import Heard, KnxConnection
+    from kvagents.knx.bus import KnxConnection
     from kvagents.knx.config import Bus
     from kvagents.knx.datapoints import Datapoint
-    from kvagents.knx.ets import Group
+    from kvagents.knx.ets_group import Group
+    from kvagents.knx.heard import Heard
 
 ANSWER_S: Final = 3.0
 HOST: Final = click.Option(

@@ -153,9 +153,6 @@ class KnxPoint:
     """True if `address` is known to use KNX Data Secure."""
 
 
-Point = KnxPoint  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class TelegramLog:
     """The newest telegram of each group address, below `dest`. `known` has name and type of configured addresses."""

@@ -14,9 +14,8 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvagents.knx.datapoints import address_number, type_number
-from kvagents.knx.ets_group import Function, Linked
-from kvagents.knx.ets_group import Group as Group
-from kvagents.knx.ets_house import with_states as with_states
+from kvagents.knx.ets_group import Function, Group, Linked
+from kvagents.knx.ets_house import with_states
 from kvagents.knx.ets_purpose import USUAL_SUBTYPES
 from kvnode.data.text import csv_text
 from kvnode.data.text.encodings import decode_export

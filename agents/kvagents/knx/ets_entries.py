@@ -14,7 +14,7 @@ from kvagents.knx.ets_group import Group, path_of
 from kvagents.knx.ets_purpose import trade_of
 from kvagents.knx.ets_shift import is_room_setpoint
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 
 
 def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path, dict[str, Any]]:

@@ -13,9 +13,10 @@ from xknx.exceptions import ConversionError
 from xknx.telegram import AddressFilter, GroupAddress
 
 from kvagents.framework import CallSource, Failed, Link, Lost, shown
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import EVENT, SEND, TelegramExchange
 from kvagents.knx.datapoints import Datapoint, Payload, address_number, address_text, type_number
+from kvagents.knx.heard import Heard
 from kvagents.knx.key_errors import KEYS, report_keys
 from kvnode.client import EventItem, KvError
 from kvnode.data.errors import Severity

@@ -11,9 +11,10 @@ import anyio
 from kvagents.framework import ConversionError, Failed, Feed, Link, Report, WatchItem
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.planning.profiles import TIMEOUT_S
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text
+from kvagents.knx.heard import Heard
 from kvagents.knx.listening import Effect
 from kvagents.knx.running_points import points_on
 from kvagents.knx.state_reader import StateReader

@@ -14,9 +14,10 @@ import anyio
 
 from kvagents.framework import Failed, Link
 from kvagents.framework.driving.driver_interface import DriverInterface, PartState
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import address_text
+from kvagents.knx.heard import Heard
 from kvagents.knx.operating_mode import room_of
 from kvagents.knx.point import ServedPoint
 from kvagents.knx.running_points import points_on

@@ -9,14 +9,16 @@ from weakref import WeakKeyDictionary
 
 from kvagents.framework import Link, WatchItem
 from kvagents.knx.answers import Answers
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import Bus, KnxPoint
+from kvagents.knx.heard import Heard
 from kvagents.knx.key_errors import KeyErrors
 from kvagents.knx.listening import Effect, Listener, listeners_by_address
 from kvagents.knx.unreadable import Unreadable
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT
+from kvnode.model.about import About
 from kvnode.model.needs import NEEDS, Needs
 
 

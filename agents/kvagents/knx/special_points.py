@@ -13,9 +13,10 @@ from xknx.dpt.payload import DPTBinary
 from kvagents.framework import Failed, Feed, Link, is_number
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.toolbox.checks import within
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint
+from kvagents.knx.heard import Heard
 from kvagents.knx.listening import Effect
 from kvagents.knx.operating_mode import ServedMode
 from kvagents.knx.point import ANSWER_S, ServedPoint

@@ -8,9 +8,10 @@ from typing import Any
 import anyio
 
 from kvagents.framework import Link
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import TelegramLog
 from kvagents.knx.datapoints import Datapoint, address_text
+from kvagents.knx.heard import Heard
 
 
 def record(heard: Heard, at: datetime, name: str | None, datapoint: Datapoint | None) -> dict[str, Any]:

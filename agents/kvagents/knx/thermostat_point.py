@@ -14,9 +14,10 @@ import anyio
 from xknx.dpt.payload import DPTArray
 
 from kvagents.framework import Failed, Link, Report
-from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, address_text
+from kvagents.knx.heard import Heard
 from kvagents.knx.reported_setpoint import READ_S, ReportedSetpoint
 from kvagents.knx.setpoint_origins import Origin, read_origins
 from kvagents.knx.setpoint_search import Control

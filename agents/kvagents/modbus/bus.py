@@ -40,7 +40,7 @@ from kvagents.framework.driving.pending_writes import read_pauses
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.modbus.bit_blocks import BitBlocks
 from kvagents.modbus.clients import connect_client, make_client
-from kvagents.modbus.config import ModbusLine
+from kvagents.modbus.config import Line
 from kvagents.modbus.late import Late, shape
 from kvagents.modbus.pending_words import PendingWords
 from kvagents.modbus.registers import ALL_BITS, TABLE_OF_FUNCTION, Table
@@ -123,7 +123,7 @@ class NoAnswer(Failed):
 class Master:
     """A master that sends one request at a time. Raises :class:`Refused`, :class:`NoAnswer` and :class:`Lost`."""
 
-    def __init__(self, line: ModbusLine, connect: Connect) -> None:
+    def __init__(self, line: Line, connect: Connect) -> None:
         self._line: Final = line
         self._connect: Final = connect
         self._client: ModbusBaseClient | None = None
@@ -484,7 +484,7 @@ def _name(request: ModbusPDU) -> str:
 
 
 @asynccontextmanager
-async def open_master(line: ModbusLine, tls: ssl.SSLContext | None = None) -> AsyncGenerator[Master]:
+async def open_master(line: Line, tls: ssl.SSLContext | None = None) -> AsyncGenerator[Master]:
     """Connect. Raises :class:`Lost` when that is not possible."""
     master = Master(line, partial(make_client, line, tls))
     try:

@@ -17,7 +17,7 @@ from pymodbus.transport import CommParams, CommType
 from kvagents.framework import Failed, Lost, TurnedAway
 from kvagents.framework.toolbox.tcp import resolve_host
 from kvagents.framework.toolbox.tls import client_context
-from kvagents.modbus.config import ModbusLine
+from kvagents.modbus.config import Line
 
 if sys.platform == "win32":
     _SettingsError = ValueError
@@ -34,7 +34,7 @@ _PORT_ERRORS: Final[Mapping[int | None, str]] = {
 
 
 def make_client(
-    line: ModbusLine, tls: ssl.SSLContext | None, hear: Callable[[], None], lose: Callable[[], None]
+    line: Line, tls: ssl.SSLContext | None, hear: Callable[[], None], lose: Callable[[], None]
 ) -> ModbusBaseClient:
     """Create a client that calls `hear` when bytes arrive and `lose` when the connection is lost."""
 
@@ -67,7 +67,7 @@ def make_client(
 class _TlsClient(AsyncModbusTcpClient):
     """A TLS client with TCP framing. The library's own TLS client mistakes each received chunk for a whole frame."""
 
-    def __init__(self, line: ModbusLine, tls: ssl.SSLContext, common: dict[str, Any]) -> None:
+    def __init__(self, line: Line, tls: ssl.SSLContext, common: dict[str, Any]) -> None:
         self.comm_params = CommParams(
             comm_type=CommType.TLS,
             host=line.host or "",
@@ -91,7 +91,7 @@ def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:
         raise Failed("tls", f"the certificates of the secrets file cannot be used: {_reason(error)}") from None
 
 
-async def connect_client(client: ModbusBaseClient, line: ModbusLine) -> None:
+async def connect_client(client: ModbusBaseClient, line: Line) -> None:
     """Connect, or raise :class:`Lost`. The library hides the cause of a failure, so this wraps its connect call."""
     if line.serial is None and line.host:
         await resolve_host(line.host)
@@ -113,7 +113,7 @@ async def connect_client(client: ModbusBaseClient, line: ModbusLine) -> None:
         raise failure("unreachable", f"{line}: {reason}")
 
 
-def _port_reason(error: Exception, line: ModbusLine) -> str:
+def _port_reason(error: Exception, line: Line) -> str:
     """Explain why a serial port cannot be opened."""
     if isinstance(error, OSError):
         return _PORT_ERRORS.get(error.errno) or _reason(error)

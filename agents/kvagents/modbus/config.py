@@ -34,7 +34,7 @@ _FOR_NUMBERS: Final = ("scale_register", "min", "max")
 
 
 @dataclass(frozen=True, slots=True)
-class ModbusLine:
+class Line:
     """Connection parameters: a TCP port with its `framing` (``tcp``, ``rtu`` or ``tls``), or a serial line."""
 
     host: str | None = None
@@ -55,9 +55,6 @@ class ModbusLine:
 
     def __str__(self) -> str:
         return self.serial or join_host(self.host or "", self.tcp_port)
-
-
-Line = ModbusLine  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +78,7 @@ class ModbusPoint:
     """
 
     path: Path
-    line: ModbusLine
+    line: Line
     line_path: Path
     unit_path: Path
     register: Register
@@ -106,9 +103,6 @@ class ModbusPoint:
     def cell(self) -> Cell:
         """The registers of its value."""
         return Cell(self.register, self.factor, self.missing)
-
-
-Point = ModbusPoint  # its former name
 
 
 def read_point(config: Config, path: Path) -> ModbusPoint | None:
@@ -233,7 +227,7 @@ def read_register(attributes: Mapping[str, Any]) -> Register:
     return found
 
 
-def read_line(config: Config, path: Path) -> tuple[Path, ModbusLine]:
+def read_line(config: Config, path: Path) -> tuple[Path, Line]:
     """Return the nearest entry with ``host`` or ``port``, and the connection that it configures."""
     givers = [(giver, key) for key in ("host", "port") if (giver := config.above(path, key)) is not None]
     if not givers:
@@ -248,7 +242,7 @@ def read_line(config: Config, path: Path) -> tuple[Path, ModbusLine]:
         baud = attributes.get("baud", DEFAULT_BAUD)
         if "timeout" not in attributes:
             timeout_s *= max(1, SLOW_BAUD / baud)
-        return giver, ModbusLine(
+        return giver, Line(
             serial=attributes["port"],
             framing="rtu",
             baud=baud,
@@ -261,6 +255,6 @@ def read_line(config: Config, path: Path) -> tuple[Path, ModbusLine]:
     framing = attributes.get("framing", "tcp")
     with attribute_errors("host"):
         host, port = split_host(attributes["host"], DEFAULT_TLS_PORT if framing == "tls" else DEFAULT_PORT)
-    return giver, ModbusLine(
+    return giver, Line(
         host=host, tcp_port=port, framing=framing, timeout_s=timeout_s, pause_s=pause_s, connect_delay_s=delay_s
     )

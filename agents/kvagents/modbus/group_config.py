@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
-from kvagents.modbus.config import ModbusLine, read_line, read_missing, read_register, read_sunspec
+from kvagents.modbus.config import Line, read_line, read_missing, read_register, read_sunspec
 from kvagents.modbus.plausible import is_screened, marks_of
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import Register
@@ -32,7 +32,7 @@ class Group:
     """A group of the description of one device; ``schema/modbus-device.schema.json`` explains the parts."""
 
     line_path: Path
-    line: ModbusLine
+    line: Line
     limits: Limits
     interval_s: float
     read: Mapping[str, Register]

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Checker, Config, Output, Plan, Problem, plan_bindings
-from kvagents.modbus.config import ModbusLine, ModbusPoint, read_point
+from kvagents.modbus.config import Line, ModbusPoint, read_point
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts, find_devices, unless_given
 from kvagents.modbus.group_config import Group, read_group
@@ -85,7 +85,7 @@ def _as_part(point: ModbusPoint, top: Path, device: Description) -> ModbusPoint:
 def _share_lines(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     """Give entries on one line their longest waiting times, so that they can share it (:mod:`.shared`)."""
     users = {path: spec for path, spec in bindings.items() if not isinstance(spec, Served)}
-    alike: dict[ModbusLine, set[ModbusLine]] = {}
+    alike: dict[Line, set[Line]] = {}
     for line in {id(spec.line): spec.line for spec in users.values()}.values():
         host = line.host and line.host.lower()
         alike.setdefault(replace(line, host=host, timeout_s=0, pause_s=0, connect_delay_s=0), set()).add(line)

@@ -68,9 +68,6 @@ class ReadRequest:
         return answer[first : first + register.size]
 
 
-Request = ReadRequest  # its former name
-
-
 class Reads:
     """Plans the requests of one connection, and remembers where they must be split."""
 

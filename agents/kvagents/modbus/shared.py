@@ -14,10 +14,10 @@ from typing import Final
 import anyio
 
 from kvagents.modbus.bus import Master
-from kvagents.modbus.config import ModbusLine
+from kvagents.modbus.config import Line
 from kvagents.modbus.poll import Poller
 
-Open = Callable[[ModbusLine], AbstractAsyncContextManager[Master]]
+Open = Callable[[Line], AbstractAsyncContextManager[Master]]
 
 
 class _Shared:
@@ -28,7 +28,7 @@ class _Shared:
         self._opening: Final = anyio.Lock()
         self._polling: Final = anyio.Lock()
 
-    async def open(self, line: ModbusLine, open: Open) -> Poller:
+    async def open(self, line: Line, open: Open) -> Poller:
         """Connect, unless another user has."""
         async with self._opening:
             if self._poller is None:
@@ -47,10 +47,10 @@ class SharedLines:
     """The lines that an agent has open."""
 
     def __init__(self) -> None:
-        self._lines: Final[dict[ModbusLine, _Shared]] = {}
+        self._lines: Final[dict[Line, _Shared]] = {}
 
     @asynccontextmanager
-    async def use(self, line: ModbusLine, open: Open) -> AsyncGenerator[Poller]:
+    async def use(self, line: Line, open: Open) -> AsyncGenerator[Poller]:
         """Keep a line open and polled for the duration of the block. Raises :class:`Lost`."""
         if line not in self._lines:
             self._lines[line] = _Shared()

@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework import AttributeProblem, Config, Failed, Link, Lost
 from kvagents.modbus.bus import Master, NoAnswer
-from kvagents.modbus.config import ModbusLine, read_line, read_register
+from kvagents.modbus.config import Line, read_line, read_register
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.registers import Register, ValueProblem
 from kvagents.modbus.writes import write_words
@@ -36,7 +36,7 @@ class Upkeep:
     """The chores of one device."""
 
     line_path: Path
-    line: ModbusLine
+    line: Line
     chores: tuple[Chore, ...]
 
 

@@ -21,6 +21,7 @@ from kvagents.framework import (
     read_path,
 )
 from kvagents.framework.toolbox.adoption import device_of
+from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.adoption.gateways import DISCOVERY, is_address, questions
 from kvagents.mqtt.discovery import checksum, command_topic_keys, map_in, path_in
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, NotUnderstood, parts_of
@@ -29,7 +30,7 @@ from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
 from kvagents.mqtt.platforms.purpose import device_class_of, is_option
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, before_wildcard, fits, parse_filter
-from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
+from kvagents.mqtt.tree.paths import TopicError, path_of, topic_of
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path, Pattern
 from kvnode.model.kinds import kinds
@@ -69,9 +70,6 @@ class TopicValue:
     bridge: Path | None = None
     """The entry of a bridge that imports the topic."""
     template: str | None = None
-
-
-Reading = TopicValue  # its former name
 
 
 @dataclass(frozen=True, slots=True)

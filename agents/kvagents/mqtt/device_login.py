@@ -6,8 +6,9 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kvagents.framework import Link
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.fields import NOTHING
-from kvagents.mqtt.tree.paths import EXACT, how_to_allow, topic_of
+from kvagents.mqtt.tree.paths import how_to_allow, topic_of
 from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.model.outcomes import unmarked

@@ -15,8 +15,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE
 from kvagents.framework.toolbox.adoption import element_of, without_device
-from kvagents.mqtt.platforms import AnnouncedPart, parts_of
-from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
+from kvagents.mqtt.platforms import AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings
 from kvagents.mqtt.session.topics import fits

@@ -36,9 +36,10 @@ from kvagents.framework import (
     plan_bindings,
 )
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
-from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
-from kvagents.framework.toolbox.inbox import ANSWER, INBOX, Question, answer_path, asks, is_answer
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.inbox import Question, answer_path, asks, is_answer
 from kvagents.framework.toolbox.inbox_writes import open_question
+from kvagents.framework.toolbox.origins import ALLOW
 from kvagents.notify.access import Access
 from kvagents.notify.answers import Answers
 from kvagents.notify.config import SUBMISSION_PORT, TLS_PORT, Channel, Mail, Ntfy, PushService, read_channel
@@ -57,6 +58,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
 from kvnode.data.errors import Severity
+from kvnode.model.effects import ANSWER, INBOX
 from kvnode.model.literals import MISFIT
 from kvnode.model.messages import MESSAGES
 from kvnode.model.points import Points

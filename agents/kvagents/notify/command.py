@@ -19,11 +19,11 @@ from kvagents.framework.cli.console import (
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
 from kvagents.framework.tree.reads import values_below
-from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
+from kvagents.notify.message import STATES
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.text.times import age
-from kvnode.model.channels import channels_in
+from kvnode.model.channels import DEFAULT_EVENTS, METHODS, PRIORITIES, channels_in
 from kvnode.model.sources import STATUS, state_of
 from kvnode.service.installation import how_to_run
 

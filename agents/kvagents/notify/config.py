@@ -12,10 +12,11 @@ from urllib.parse import urlsplit
 from kvagents.framework import AttributeProblem, Config, attribute_errors, attribute_pattern, shown
 from kvagents.framework.planning.moments import Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
-from kvagents.framework.toolbox.http_client import Origin
-from kvagents.notify.message import DEFAULT_EVENTS, MAX_TEXT_BYTES, METHODS
+from kvagents.framework.toolbox.origins import Origin
+from kvagents.notify.message import MAX_TEXT_BYTES
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import Severity
+from kvnode.model.channels import DEFAULT_EVENTS, METHODS
 from kvnode.model.literals import time_of_day
 
 SUBMISSION_PORT: Final = 587

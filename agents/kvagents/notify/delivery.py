@@ -8,7 +8,8 @@ from urllib.parse import urlsplit
 import anyio.to_thread
 
 from kvagents.framework import Failed, Machine
-from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError
+from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
 from kvagents.framework.toolbox.tcp import connect_host
 from kvagents.notify import ntfy, services
 from kvagents.notify.config import Mail, Ntfy, PushService, Target, Webhook

@@ -11,9 +11,7 @@ from kvagents.framework import Failed
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import to_data
-from kvnode.model.channels import DEFAULT_EVENTS as DEFAULT_EVENTS
-from kvnode.model.channels import METHODS as METHODS
-from kvnode.model.channels import PRIORITIES as PRIORITIES
+from kvnode.model.channels import PRIORITIES
 
 STATES: Final = Path(("@", "notify"))
 MAX_TEXT_BYTES: Final = 1800
@@ -95,6 +93,3 @@ def shortened(text: str, max_bytes: int) -> str:
 def headline(text: str) -> str:
     """The start of a text, fit for a title or a header."""
     return one_line(shortened(text, MAX_TITLE_BYTES))
-
-
-Message = Notification  # its former name

@@ -17,7 +17,8 @@ from urllib.parse import quote
 import anyio
 
 from kvagents.framework import Failed
-from kvagents.framework.toolbox.http_client import HttpClient, Origin
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.notify.config import Ntfy
 from kvagents.notify.message import Notification
 from kvagents.notify.phone_address import server_for_phones

@@ -18,10 +18,11 @@ import msgspec
 from kvagents.framework.toolbox.memory import Entry, Memory, greatest, least
 from kvagents.notify.config import Channel
 from kvagents.notify.language import Language
-from kvagents.notify.message import PRIORITIES, Notification, shortened
+from kvagents.notify.message import Notification, shortened
 from kvagents.notify.missed import MAX_SENDERS, Taken
 from kvagents.notify.troubles import Trouble
 from kvnode.data.errors import Severity
+from kvnode.model.channels import PRIORITIES
 from kvnode.model.locale import Locale
 
 MAX_QUEUE: Final = 100
@@ -328,6 +329,3 @@ class Outbox:
 
 def _rank(message: Notification) -> int:
     return PRIORITIES.index(message.priority) if message.priority in PRIORITIES else 0
-
-
-Item = Pending  # its former name

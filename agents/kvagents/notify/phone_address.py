@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.framework.toolbox.http_client import Origin
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.notify.config import Ntfy
 from kvnode.model.lan import lan_address
 

@@ -13,10 +13,11 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Any, Final
 
-from kvagents.framework.toolbox.inbox import INBOX, KEPT, Button, Question, asked_at, entry_of
+from kvagents.framework.toolbox.inbox import KEPT, Button, Question, asked_at, entry_of
 from kvagents.notify.message import Notification, ShownButton
 from kvnode.client import EventItem
 from kvnode.core.path import Path, Pattern
+from kvnode.model.effects import INBOX
 
 ON_ITS_WAY: Final = timedelta(minutes=1)
 """The entry of a question may arrive this long after its message."""

@@ -8,7 +8,8 @@ from __future__ import annotations
 from typing import Any, Final
 
 from kvagents.framework import Failed
-from kvagents.framework.toolbox.http_client import HttpError, Origin, Reply
+from kvagents.framework.toolbox.http_client import HttpError, Reply
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.notify.message import Paused
 
 UNDELIVERED: Final = "undelivered"

@@ -6,7 +6,8 @@ import re
 from typing import Any, Final
 
 from kvagents.framework import Failed
-from kvagents.framework.toolbox.http_client import MAX_RETRY_AFTER_S, HttpClient, HttpError, Origin
+from kvagents.framework.toolbox.http_client import MAX_RETRY_AFTER_S, HttpClient, HttpError
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.notify.config import PUSHOVER_BYTES, PushService
 from kvagents.notify.message import Notification, Paused
 from kvagents.notify.receipts import check_receipt

@@ -13,8 +13,9 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed
-from kvagents.framework.toolbox.http_client import TIMEOUT_S, HttpClient, HttpError, Origin
+from kvagents.framework.toolbox.http_client import TIMEOUT_S, HttpClient, HttpError
 from kvagents.framework.toolbox.inbox_writes import EXPIRED
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.framework.toolbox.text import one_line
 from kvagents.notify.config import PushService
 

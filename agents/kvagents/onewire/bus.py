@@ -213,9 +213,6 @@ class OwserverSession:
             self._proxy.live.socket.close()  # pyownet leaves that to the garbage collector
 
 
-Session = OwserverSession  # its former name
-
-
 @asynccontextmanager
 async def open_session(host: str, port: int, *, timeout_s: float = CALL_TIMEOUT_S) -> AsyncIterator[OwserverSession]:
     """A :class:`OwserverSession` with the owserver at `host` and `port`; the connection is made by the first call.

@@ -78,9 +78,6 @@ class DeviceSettings:
         return None if math.isinf(self.stale_after_s) else self.stale_after_s
 
 
-Settings = DeviceSettings  # its former name
-
-
 DEFAULT_SETTINGS: Final = DeviceSettings()
 
 Key = tuple[Rom, str]

@@ -82,9 +82,6 @@ class PolledDevice:
         return {name: str(value) for name, value, has_it in given if has_it and value is not None}
 
 
-Device = PolledDevice  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class Failure:
     """A device failure, to be recorded at `path`."""
@@ -114,9 +111,6 @@ class PollResult:
     reading: Any = None
     failure: Failure | None = None
     measure_again: bool = False
-
-
-Outcome = PollResult  # its former name
 
 
 class Poller:

@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from kvagents.framework import Failed, FullKv, shown
+from kvagents.framework import Failed, shown
 from kvagents.framework.cli.named_entries import maps_below, nearest, open_errors
 from kvagents.rules.model.state import STATES, State
 from kvagents.rules.parsing.language import CAUSES, is_rule
 from kvagents.rules.parsing.rule import RULES
+from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.text.times import aware_time
 from kvnode.data.text.value_text import to_data
@@ -85,7 +86,7 @@ class RuleView:
         }
 
 
-async def read_rules(kv: FullKv) -> list[RuleView]:
+async def read_rules(kv: Client) -> list[RuleView]:
     """Read all rules, sorted by name. Raises KvError."""
     entries = await maps_below(kv, RULES)
     states = await maps_below(kv, STATES)

@@ -99,6 +99,3 @@ class ChannelMirror:
             self._feeds[index].tell(value)
         else:
             self._link.works(channel.path)
-
-
-Mirror = ChannelMirror  # its former name

@@ -46,9 +46,6 @@ class ByteStream(Protocol):
         """Write or buffer `data`. Return whether the buffer is empty."""
 
 
-Line = ByteStream  # its former name
-
-
 class BoardSession:
     """Call :meth:`open`, then keep :meth:`run` going. Both raise :class:`Ended`, as does :meth:`call`."""
 
@@ -126,6 +123,3 @@ class BoardSession:
                 self._replied.set()
             case Log():
                 self._on_text(message.text)
-
-
-Session = BoardSession  # its former name

@@ -10,7 +10,8 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, ParsedParam, PathParam, command, lazily
-from kvagents.series.when import before, moment
+from kvagents.series.when import moment
+from kvnode.data.text.typed_times import before
 
 STATISTICS: Final = ("mean", "low", "high", "last", "gain", "rate", "share")
 _SYNONYMS: Final = {"avg": "mean", "min": "low", "max": "high"}

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from kvagents.framework.past.track import Span
-from kvagents.series.meaning import conversion
+from kvnode.model.units import conversion
 
 TABLE: Final = """CREATE TABLE IF NOT EXISTS corrections
     (path TEXT, start INTEGER, gain REAL, unit TEXT, made INTEGER, PRIMARY KEY (path, start)) WITHOUT ROWID"""

@@ -23,10 +23,11 @@ from kvagents.framework.past.track import (
     with_held,
 )
 from kvagents.series.corrections import Correction
-from kvagents.series.meaning import conversion, converted_hour, converted_track
+from kvagents.series.meaning import converted_hour, converted_track
 from kvagents.series.store import Series, Store
 from kvagents.series.tables import NEVER
 from kvnode.core.path import Path
+from kvnode.model.units import conversion
 
 SAMPLES: Final = 5
 """How many points the preview of a deletion shows."""

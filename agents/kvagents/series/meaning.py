@@ -7,8 +7,7 @@ from typing import Final
 import msgspec
 
 from kvagents.framework.past.track import Span, Track
-from kvnode.model.units import Convert as Convert
-from kvnode.model.units import conversion as conversion
+from kvnode.model.units import Convert
 
 LINES: Final = "lines"
 """The record type of a series of the logbook. It has no hourly statistics, and is not listed with the values."""

@@ -14,7 +14,7 @@ from typing import Any, Final
 import anyio
 import msgspec
 
-from kvagents.framework import Failed, FullKv, Question, ask
+from kvagents.framework import Failed, Question, ask
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import is_answering
 from kvagents.framework.past.track import DAY, SECOND, Track, between, merged, with_held
@@ -27,7 +27,7 @@ from kvagents.series.recorder import Recorder
 from kvagents.series.store import Store
 from kvagents.series.tables import chained
 from kvagents.series.union import digest, union
-from kvnode.client import KvError
+from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import until_next
 
@@ -87,7 +87,7 @@ class Peers:
         for at in range(0, len(times), PART):
             yield encode(Track(times[at : at + PART], values[at : at + PART]))
 
-    async def run(self, kv: FullKv, own: str, recorder: Recorder, pause_s: float) -> None:
+    async def run(self, kv: Client, own: str, recorder: Recorder, pause_s: float) -> None:
         """Pull from the other instances: when one appears, after a sign of a cut, and once an hour."""
         agent = own.rpartition("/")[0]
         due: dict[str, float] = {}
@@ -133,7 +133,7 @@ class Peers:
         return changed
 
 
-async def _call(kv: FullKv, agent: str, call: str, arguments: Mapping[str, Any]) -> list[Any]:
+async def _call(kv: Client, agent: str, call: str, arguments: Mapping[str, Any]) -> list[Any]:
     async with ask(kv, agent, call, arguments, timeout_s=TIMEOUT_S) as parts:
         return [part async for part in parts]
 

@@ -33,9 +33,6 @@ class Curve:
     points: Points
 
 
-Line = Curve  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class Look:
     """The size and style of a plot. `zone` is the time zone of the axis, or None for local time."""

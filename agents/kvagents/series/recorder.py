@@ -19,9 +19,9 @@ from kvnode.client import Change, Client, Gap, KvError, Uptodate
 from kvnode.client.follow import FollowStream
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.subtrees import SOURCES
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.points import SUBTREES
-from kvnode.model.sources import SOURCES
 
 log = logging.getLogger(__name__)
 

@@ -17,10 +17,9 @@ from kvagents.series.tables import NEVER
 from kvagents.series.union import MS, observed
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.dependents import Dependents
 from kvnode.model.kinds import EVENT
-from kvnode.model.sources import SOURCES
 
 Batch = tuple[dict[Path, About], list[tuple[Path, int, Any]]]
 """New metadata by path, and the points recorded after it."""

@@ -21,9 +21,6 @@ class TimedValue(NamedTuple):
     value: Any
 
 
-Point = TimedValue  # its former name
-
-
 class Sampler:
     """Samples one path. `last` is the last recorded point, if any."""
 

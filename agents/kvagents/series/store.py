@@ -50,10 +50,11 @@ from kvagents.framework.past.track import (
 )
 from kvagents.series import corrections
 from kvagents.series.log import Log, frame
-from kvagents.series.meaning import LINES, About, conversion, converted_hour, converted_track
+from kvagents.series.meaning import LINES, About, converted_hour, converted_track
 from kvagents.series.tables import NEVER, Blocks, Hours, by_day, chained, widened
 from kvagents.series.union import observed
 from kvnode.core.path import Path
+from kvnode.model.units import conversion
 
 FILE: Final = "series.sqlite"
 FORMAT: Final = 1

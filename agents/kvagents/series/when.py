@@ -5,9 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from kvagents.series.formats import EPOCH
-from kvnode.data.text.typed_times import before, typed_time
-
-__all__ = ["before", "moment"]
+from kvnode.data.text.typed_times import typed_time
 
 
 def moment(text: str, now: datetime) -> datetime:

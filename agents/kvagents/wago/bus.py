@@ -292,9 +292,6 @@ class ControllerLink:
             raise first_error(group) from None
 
 
-Controller = ControllerLink  # its former name
-
-
 async def dial(host: str, timeout_s: float = TIMEOUT_S) -> ByteStream:
     """Open a TCP connection to ``HOST[:PORT]``."""
     address = parse_host(host)

@@ -25,17 +25,11 @@ class ControllerConfig:
     may_write: bool = True
 
 
-Host = ControllerConfig  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class LevelInput:
     """Report an input's level."""
 
     input: Input
-
-
-Reading = LevelInput  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,9 +59,6 @@ class WagoPoint:
     channel: Channel
     active_low: bool
     job: LevelInput | Metering | Switching
-
-
-Point = WagoPoint  # its former name
 
 
 def read_point(config: Config, path: Path) -> WagoPoint | None:

@@ -7,12 +7,13 @@ from typing import Final
 from aiohttp import web
 
 from kvagents.framework import Failed
-from kvagents.framework.toolbox.inbox import INBOX, Answer
+from kvagents.framework.toolbox.inbox import Answer
 from kvagents.framework.toolbox.inbox_writes import answer_question
 from kvagents.web.arguments import object_in, place_of
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.data.clock import SYSTEM
+from kvnode.model.effects import INBOX
 
 VIA: Final = "the page"
 

@@ -206,6 +206,3 @@ def stream_row(path: str, change: Change | None, more: Mapping[str, Any] = _NOTH
         del row["value"]
         return _encode(row | {"cut": True})
     return data
-
-
-Listener = Watching  # its former name

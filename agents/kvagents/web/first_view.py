@@ -16,10 +16,10 @@ from kvagents.web.outline import Outline
 from kvnode.client import MISSING, Change, Client, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model import find_devices
 from kvnode.model.points import TYPES, Points
-from kvnode.model.sources import SOURCES, STATUS
+from kvnode.model.sources import STATUS
 
 MAX_PLACES: Final = 30
 MAX_POINTS: Final = 150

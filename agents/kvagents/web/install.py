@@ -10,7 +10,7 @@ from kvagents.framework.cli.systemd import DRY_RUN, MODE, START, HostServer
 from kvagents.web.command import FILES, OPTIONS, PORT, launch
 from kvnode.data.text.host_port import join_host
 from kvnode.service.install import Places
-from kvnode.service.installation import typed
+from kvnode.service.installed_unit import typed
 
 
 def _first_use(given: Mapping[str, Any], places: Places, is_secured: bool) -> str:

@@ -11,18 +11,16 @@ from urllib.parse import quote, urlsplit
 
 from kvnode.cli.arguments.rows import checked_user_name
 from kvnode.cli.errors import usage
-from kvnode.cli.trust.access import role_warnings as role_warnings
 from kvnode.client.points import load_subtree
 from kvnode.data.clock import SYSTEM
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.spelling import did_you_mean
-from kvnode.model.about import ABOUT
 from kvnode.model.device_model import find_devices
 from kvnode.model.dialling import ADDRESS
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS, state_of
+from kvnode.model.sources import STATUS, state_of
 from kvnode.security.logins import new_token
-from kvnode.security.rights import CHILDREN, DEVICES, ENTRANCES, GUEST, Visit, rights_of
-from kvnode.security.rights import FAMILY as FAMILY
+from kvnode.security.rights import CHILDREN, DEVICES, ENTRANCES, FAMILY, GUEST, Visit, rights_of
 from kvnode.security.statements import GRANT, LOGIN, USER
 
 if TYPE_CHECKING:

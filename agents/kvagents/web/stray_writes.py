@@ -12,8 +12,8 @@ from kvagents.framework import Failed, ask
 from kvnode.client import Client, KvError, Written
 from kvnode.client.stray_writes import retract, stray_write
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.questions import RESTATE
-from kvnode.model.sources import SOURCES
 
 RESTATE_S: Final = 2.0
 

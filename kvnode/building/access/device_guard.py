@@ -12,13 +12,13 @@ from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
 from kvnode.core.tree import Tree
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.about import About
 from kvnode.model.device_model import Device, Part, PartRole, find_devices
 from kvnode.model.device_model.roles import is_reported
 from kvnode.model.effects import ANSWER, INBOX, effects_in
 from kvnode.model.household import BRANCH_DEPTH, Consequence, Household
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES
 from kvnode.node.clients.validation import checked_path
 from kvnode.security.rights import WRITE, Rights
 

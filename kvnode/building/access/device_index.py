@@ -10,10 +10,10 @@ from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.effects import Notify
 from kvnode.core.path import Path
 from kvnode.core.tree import Tree
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.household import Household
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS
+from kvnode.model.sources import STATUS
 
 DESCRIPTIONS: Final = (ABOUT, SOURCES)
 INDEXED: Final = (*DESCRIPTIONS, STATUS / "rules")

@@ -8,10 +8,10 @@ from typing import Final
 from kvnode.codec.client_messages import Batch, SendEvent
 from kvnode.core.effects import Notify
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.effects import ANSWER, INBOX
 from kvnode.model.hosts import HOSTS
 from kvnode.model.household import Household
-from kvnode.model.sources import SOURCES
 from kvnode.node.clients.gate import denied
 from kvnode.node.clients.rows import RowEncoder
 from kvnode.node.clients.validation import checked_path

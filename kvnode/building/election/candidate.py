@@ -24,7 +24,8 @@ import anyio.lowlevel
 import msgspec
 
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify, Now
 from kvnode.core.events import HEARTBEATS, REPEATED
 from kvnode.core.messages import Event
 from kvnode.core.peer_state import PeerState

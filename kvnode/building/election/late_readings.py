@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence, Set
 from typing import Final
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.path import Path
 from kvnode.model.fencing import is_decision
 from kvnode.model.hosts import agent_of

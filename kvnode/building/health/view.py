@@ -15,9 +15,10 @@ from kvnode.core.path import Path
 from kvnode.core.policy import NEWEST, Reading, read
 from kvnode.core.ticks import name_of
 from kvnode.data.errors import ERRORS, Acknowledgement, ErrorRecord, acknowledgement_of
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.health import HEALTH, HostHealth
 from kvnode.model.points import Points
-from kvnode.model.sources import MISSED, SOURCES, STATUS, Quality
+from kvnode.model.sources import MISSED, STATUS, Quality
 from kvnode.node.driver import Driver
 from kvnode.node.status import software_of
 

@@ -82,8 +82,7 @@ async def warn_if_unknown(link: CommandSession, path: Path, *tops: Path, what: s
 
 async def warn_if_no_point(console: Console, path: Path) -> None:
     """Warn if no value at or below `path` is stored, provided by an agent, or described."""
-    from kvnode.model.about import ABOUT
-    from kvnode.model.sources import SOURCES
+    from kvnode.data.subtrees import ABOUT, SOURCES
 
     if path:
         async with console.session() as link:
@@ -102,9 +101,8 @@ async def similar_output(link: CommandSession, path: Path) -> Path | None:
     from difflib import get_close_matches
 
     from kvnode.client.points import load_subtree, visible
-    from kvnode.model.about import ABOUT
+    from kvnode.data.subtrees import ABOUT, SOURCES
     from kvnode.model.points import Points
-    from kvnode.model.sources import SOURCES
 
     points = Points()
     with link.limit():

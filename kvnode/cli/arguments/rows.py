@@ -26,10 +26,6 @@ if TYPE_CHECKING:
 
     from kvnode.client import Reading
 
-if not TYPE_CHECKING:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.rows")  # re-exported for compatibility
 
 _LEADING_ZERO: Final = re.compile(r"0[0-9]+")
 _ACK: Final = re.compile(r"memory|disk|all|peer:[1-9][0-9]{0,3}")

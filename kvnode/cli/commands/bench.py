@@ -11,7 +11,7 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.arguments.rows import ack_option
-from kvnode.cli.command import AfterLoop, command
+from kvnode.cli.command import command
 from kvnode.cli.connecting import session as sessions
 from kvnode.cli.connecting.address import node_address
 from kvnode.cli.console import Console
@@ -20,6 +20,7 @@ from kvnode.cli.output.render import Output
 from kvnode.cli.output.table import print_rows
 from kvnode.cli.settings import GlobalOptions
 from kvnode.core.path import Path
+from kvnode.data.system.after_loop import AfterLoop
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

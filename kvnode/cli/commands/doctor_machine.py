@@ -20,7 +20,8 @@ from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.needs import needs_of_node, node_label
 from kvnode.service.host_checks import HostFinding, examine, of_time_source
-from kvnode.service.installation import Installation, installed_units, typed
+from kvnode.service.installation import Installation, installed_units
+from kvnode.service.installed_unit import typed
 from kvnode.service.needs import ProgramNeeds
 
 if TYPE_CHECKING:

@@ -22,10 +22,6 @@ from kvnode.data.text.typed_times import typed_time
 if TYPE_CHECKING:
     from kvnode.client import Client, History, Recorded
 
-if not TYPE_CHECKING:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.rows")  # re-exported for compatibility
 
 LIMIT: Final = 20
 

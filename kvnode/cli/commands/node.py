@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.arguments.rows import check_names
-from kvnode.cli.command import AfterLoop, KvGroup, Lazy, command
+from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.output.render import Output
+from kvnode.data.system.after_loop import AfterLoop
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -26,7 +26,8 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.checking.budget import Budget
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import parse_json, to_data
-from kvnode.model.value_types import MAX_STEPS, TYPES, TypeIndex, ValueType, name_of, steps_for
+from kvnode.model.points import TYPES
+from kvnode.model.value_types import MAX_STEPS, TypeIndex, ValueType, name_of, steps_for
 
 if TYPE_CHECKING:
     from kvnode.client import Reading, Written

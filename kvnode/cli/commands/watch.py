@@ -30,10 +30,6 @@ if TYPE_CHECKING:
     from kvnode.cli.processes.handler import Handler
     from kvnode.client import Change, Client, Gap, SavedWatch, Uptodate, WatchStream
 
-if not TYPE_CHECKING:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.rows")  # re-exported for compatibility
 
 _COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted", "expired", "dot")
 

@@ -16,7 +16,7 @@ from kvnode.security.rights import rights_of
 from kvnode.security.statements import NODE
 from kvnode.security.trustset import TrustSet
 from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
-from kvnode.transport.base import ConnectionClosed, DialFailed
+from kvnode.transport.connection import ConnectionClosed, DialFailed
 from kvnode.transport.tcp import TcpTransport
 from kvnode.transport.tls import start_tls
 

@@ -67,9 +67,6 @@ class CommandSession:
             complain(f"the node is {state}, so values may be missing or old; kv wait --current waits for it")
 
 
-Session = CommandSession  # its former name
-
-
 @asynccontextmanager
 async def open_session(settings: GlobalOptions) -> AsyncIterator[CommandSession]:
     """Connect to the node that `settings` selects."""

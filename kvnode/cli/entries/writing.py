@@ -19,10 +19,6 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
     from kvnode.client import Expect, Written
-else:
-    from kvnode.moved import names_of
-
-    __getattr__ = names_of("kvnode.client.updates")  # `successor` used to live here
 
 
 expect_option = click.option(

@@ -29,7 +29,7 @@ from kvnode.security.statements import NODE, SETTING, USER
 from kvnode.security.trustset import TrustSet, add_admin, new_set
 from kvnode.service.install import Places
 from kvnode.transport.address import DEFAULT_PORT, AddressError, parse_address
-from kvnode.transport.base import ConnectionClosed, DialFailed
+from kvnode.transport.connection import ConnectionClosed, DialFailed
 from kvnode.transport.tcp import TcpTransport
 
 KNOCK_S: Final = 15.0

@@ -9,7 +9,8 @@ from typing import Any, Final
 from anyio.abc import TaskGroup
 
 from kvnode.codec import client_messages as p
-from kvnode.core.effects import Change, Now, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Refused
 from kvnode.core.entry import decode_record
 from kvnode.core.path import Path
 from kvnode.node.errors import NodeError, RefusedError, Stopping

@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from kvnode.core.effects import Change, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused
 from kvnode.core.entry import Siblings
 from kvnode.core.ticks import Dot
 from kvnode.data.counters import counter_of_run_share

@@ -35,5 +35,3 @@ class ClientLimits:
     """The longest that a resuming watch waits for the node to catch up with its context."""
     idle_s: float = 120.0
     """The idle time after which a connection is closed. Clients ping more often than this."""
-    current_poll_s: float = 0.1
-    """Has no effect, and is accepted for compatibility."""

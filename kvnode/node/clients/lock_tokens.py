@@ -15,7 +15,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kvnode.codec.values import ValueCodecError, pack, unpack
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.entry import Siblings
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.path import Path
 from kvnode.core.policy import live
 from kvnode.data.clock import SYSTEM

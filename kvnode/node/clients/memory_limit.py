@@ -14,7 +14,7 @@ import mmap
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.path import Path
 from kvnode.core.state import State
 from kvnode.core.system import SYSTEM

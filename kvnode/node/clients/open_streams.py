@@ -17,8 +17,8 @@ from kvnode.core.path import Pattern
 from kvnode.core.ticks import Known
 from kvnode.core.view import holds_only
 from kvnode.data.counters import run_name
-from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.callbacks import callback
+from kvnode.transport.connection import Connection, ConnectionClosed
 
 from .changes import ChangesStream
 from .counter_rights import may_sum

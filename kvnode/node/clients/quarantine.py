@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from kvnode.codec import admin_messages as ip
-from kvnode.core.effects import Change, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Now
 from kvnode.core.entry import Version, encode_record
 from kvnode.core.path import Path
 from kvnode.core.policy import live

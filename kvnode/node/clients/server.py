@@ -16,7 +16,7 @@ from kvnode.node.application import Application
 from kvnode.node.diagnosis.metrics import Metric, metrics_of, reasons_not_ready
 from kvnode.node.driver import Driver
 from kvnode.node.membership import OPERATOR, Caller, Membership
-from kvnode.transport.base import Connection
+from kvnode.transport.connection import Connection
 from kvnode.transport.frame_reader import Frames
 
 from .admin import Inspector

@@ -28,7 +28,7 @@ from kvnode.data.lateness import PROMPT_S, delayed
 from kvnode.node.driver import READ_BYTES
 from kvnode.node.membership import Caller
 from kvnode.security.rights import Rights, Visit
-from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
 
 from .calls import ClientCalls

@@ -8,7 +8,7 @@ from typing import Any, Final
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, known_of
 from kvnode.codec.values import ValueCodecError, unpack
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.path import Path, PathError, Pattern, checked_key, pattern
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot, Incarnation, Known, durable_twin, is_volatile, name_of

@@ -108,6 +108,3 @@ def _scalar(node: Node, line: int) -> Any:
         return plain_scalar(text)
     except ScalarError as err:
         raise YamlTextError(str(err), line) from None
-
-
-YamlFileError = YamlTextError  # its former name

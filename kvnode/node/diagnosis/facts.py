@@ -22,8 +22,8 @@ from kvnode.core.replica import Replica
 from kvnode.node.peers.discovery import is_wildcard
 from kvnode.transport import names
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, ListenFailed
 from kvnode.transport.by_kind import TransportByKind
+from kvnode.transport.connection import Connection, ConnectionClosed, DialFailed, ListenFailed
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.tcp import TcpTransport
 

@@ -14,7 +14,7 @@ from typing import Final
 import anyio
 
 from kvnode.transport.address import Address
-from kvnode.transport.base import DialFailed
+from kvnode.transport.connection import DialFailed
 
 MOST_TOLD: Final = 16
 """The maximum number of distinct failure reasons that are logged for one outage."""

@@ -15,7 +15,7 @@ from kvnode.core.effects import LinkId
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Digest, PeerMessage, Versions
 from kvnode.core.ticks import check_name
-from kvnode.transport.base import Connection
+from kvnode.transport.connection import Connection
 
 ROOM: Final = Limits().room(None)
 SHARE: Final = 8

@@ -25,7 +25,7 @@ from kvnode.core.replica import Replica
 from kvnode.core.system import SYSTEM, flagged, maps_in
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.transport.address import Address
-from kvnode.transport.base import DialFailed
+from kvnode.transport.connection import DialFailed
 
 from .address_book import AddressBook
 from .dial import Backoff, DialLimits, NotAMember, Target

@@ -27,7 +27,7 @@ from kvnode.core.handshake import ITSELF
 from kvnode.core.system import flagged
 from kvnode.node.driver import Driver
 from kvnode.transport.address import Address
-from kvnode.transport.base import DialFailed
+from kvnode.transport.connection import DialFailed
 
 from .address_book import AddressBook
 from .dial import Backoff, DialLimits, Target

@@ -14,7 +14,8 @@ from typing import Any, Final
 import anyio
 
 from kvnode.codec.values import ValueCodecError, pack, unpack
-from kvnode.core.effects import Change, Notify, Now, Report
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify, Now, Report
 from kvnode.core.path import Path, key_range_end
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica

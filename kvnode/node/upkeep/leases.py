@@ -20,8 +20,9 @@ from typing import Final, NamedTuple
 
 import anyio
 
+from kvnode.core.change import Change
 from kvnode.core.deadlines import Deadlines
-from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.effects import Notify, Now
 from kvnode.core.entry import Siblings, Version
 from kvnode.core.path import Path
 from kvnode.core.policy import live

@@ -20,7 +20,8 @@ from typing import Any, Final
 import anyio
 
 from kvnode.codec.values import ValueCodecError, pack, unpack
-from kvnode.core.effects import Change, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Now
 from kvnode.core.path import Path
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica

@@ -11,7 +11,8 @@ from typing import Any, Final
 import anyio
 
 from kvnode.codec.values import ValueCodecError, pack, unpack
-from kvnode.core.effects import Change, Notify
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify
 from kvnode.core.path import Path
 from kvnode.core.policy import read
 from kvnode.core.ticks import is_volatile

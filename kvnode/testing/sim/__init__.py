@@ -9,8 +9,8 @@ world, marks on rare branches, a seed to replay, and a schedule of faults that i
 """
 
 from .generate import Config, generate
-from .plan import Plan, PlanError, Step, parse
-from .run import Report, run, run_plan
+from .plan import Plan, PlanError, SimStep, parse
+from .run import SimReport, run, run_plan
 from .shrink import shrink
 
-__all__ = ["Config", "Plan", "PlanError", "Report", "Step", "generate", "parse", "run", "run_plan", "shrink"]
+__all__ = ["Config", "Plan", "PlanError", "SimReport", "SimStep", "generate", "parse", "run", "run_plan", "shrink"]

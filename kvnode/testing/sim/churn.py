@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from kvnode.core.effects import Change, Now, Persist, Refused, Send
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Persist, Refused, Send
 from kvnode.core.messages import PeerMessage
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica

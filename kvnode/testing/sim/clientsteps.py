@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from kvnode.core.effects import Change, Now, Refused, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Refused, Wrote
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot, is_volatile

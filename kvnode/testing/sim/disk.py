@@ -138,6 +138,3 @@ class Disk:
 def dots_of(record: bytes) -> frozenset[Dot]:
     """Return the dots in a stored record."""
     return frozenset(v.dot for v in decode_record(record))
-
-
-Image = Loaded  # its former name

@@ -29,9 +29,6 @@ class SimStep:
         return f"{self.at:>7} {self.kind} {' '.join(map(str, self.args))}".rstrip()
 
 
-Step = SimStep  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class HostPlan:
     """A host's initial settings.

@@ -14,7 +14,8 @@ import anyio
 import anyio.lowlevel
 
 from kvnode.codec.values import pack, unpack
-from kvnode.core.effects import Change, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Now
 from kvnode.core.path import Path
 from kvnode.core.policy import live
 from kvnode.core.replica import Replica

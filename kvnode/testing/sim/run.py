@@ -56,9 +56,6 @@ class SimReport:
         return f"python -m kvnode.testing.sim --seed {self.plan.seed}"
 
 
-Report = SimReport  # its former name
-
-
 def run(seed: int, config: Config | None = None, *, keep_trace: bool = False) -> SimReport:
     """Run one seed."""
     return run_plan(generate(seed, config), keep_trace=keep_trace)

@@ -40,7 +40,8 @@ from typing import Final
 
 import msgspec
 
-from kvnode.core.effects import Change, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused
 from kvnode.core.entry import Siblings
 from kvnode.core.messages import PathTell, PeerMessage, Versions
 from kvnode.core.path import Path

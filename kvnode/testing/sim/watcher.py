@@ -1,8 +1,8 @@
 """Simulated clients that watch the whole tree, disconnect, and resume on any node (R10).
 
-They connect the real :class:`~kvnode.node.clients.watch.WatchStream` and :class:`~kvnode.client.resume.Mirror` through
-the codec. Each item is checked on arrival: no duplicates, no step back without a reported gap, no omissions while
-connected, and no early marker. At the end, the client must match its node.
+They connect the real :class:`~kvnode.node.clients.watch.WatchStream` and :class:`~kvnode.client.resume.WatchState`
+through the codec. Each item is checked on arrival: no duplicates, no step back without a reported gap, no omissions
+while connected, and no early marker. At the end, the client must match its node.
 """
 
 from __future__ import annotations

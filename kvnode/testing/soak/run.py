@@ -66,9 +66,6 @@ class SoakPlan:
         return min(max(self.load_s / 10, 3.0), 60.0)
 
 
-Plan = SoakPlan  # its former name
-
-
 @dataclass(slots=True)
 class SoakReport:
     """The result of a soak test."""
@@ -96,9 +93,6 @@ class SoakReport:
         calls, failed = sum(row.calls for row in self.rows), sum(row.failed for row in self.rows)
         head = f"{calls} calls ({failed} failed), {self.visits} visits, {self.cuts} cuts, {self.restarts} restarts"
         return [head, *(f"{_mark(v)} {v.subject:<7} {v.what:<12} {v.text}" for v in self.verdicts)]
-
-
-Report = SoakReport  # its former name
 
 
 def _mark(verdict: Verdict) -> str:

@@ -29,9 +29,6 @@ class FaultStep:
     cuts: frozenset[Cut] = frozenset()
 
 
-Step = FaultStep  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class Round:
     """Faults in time order. By `length_s` all nodes are running again, and the network is then healed."""

@@ -113,9 +113,6 @@ class TortureReport:
         ]
 
 
-Report = TortureReport  # its former name
-
-
 async def torture(config: Config, folder: Path, say: Say) -> TortureReport:
     """Run the test, leaving history, stores, logs and dumps in `folder`. Raises NetworkError or ProcessError."""
     rng = random.Random(config.seed)

@@ -9,7 +9,7 @@ import httpx2
 
 from kvagents.cal import ics
 from kvagents.framework.machine import Machine
-from kvagents.framework.toolbox.http_client import parse_allowed
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvnode.testing.processes import free_port
 
 MKCALENDAR = """<c:mkcalendar xmlns="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav">

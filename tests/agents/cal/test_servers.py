@@ -10,7 +10,8 @@ from kvagents.cal.caldav import CalDavAccount, Collection
 from kvagents.framework.errors import Failed
 from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
-from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvnode.testing.inprocess import eventually
 from tests.agents.cal.samples import alarm, source
 from tests.agents.cal.servers import serving

@@ -13,7 +13,7 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvagents.framework.claims.process import Process
-from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.kind import AgentKind
 from tests.support.virtual_node import RunningAgent as Running
 from tests.support.virtual_node import VirtualNode
 

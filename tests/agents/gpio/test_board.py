@@ -17,7 +17,7 @@ from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.gpio.agent import Gpio
 from kvagents.gpio.backends import open_chip
-from kvagents.gpio.chip import Edge, GpioLine, LineSettings, find, translating_errors
+from kvagents.gpio.chip import Edge, GpioLine, Settings, find, translating_errors
 from kvagents.gpio.simulated import NAMES
 from kvnode.client import Client, connect
 from kvnode.core.path import Path
@@ -87,7 +87,7 @@ async def taken(board: Board, line: int) -> None:
 async def test_lines_have_names_and_users(board: Board):
     async with open_chip(board.name) as chip:
         assert [line.name for line in await chip.lines()] == list(NAMES)
-        async with chip.request(METER, LineSettings(), "somebody"):
+        async with chip.request(METER, Settings(), "somebody"):
             meter = await find(chip, "meter")
             assert (meter.number, meter.is_output, meter.used_by) == (METER, False, "somebody")
         assert not (await find(chip, METER)).used_by
@@ -98,12 +98,12 @@ async def test_lines_have_names_and_users(board: Board):
 @pytest.mark.parametrize("active_low", [False, True])
 async def test_levels_are_logical_both_ways(board: Board, active_low: bool):
     async with open_chip(board.name) as chip:
-        async with chip.request(RELAY, LineSettings(is_output=True, active_low=active_low), "test") as relay:
+        async with chip.request(RELAY, Settings(is_output=True, active_low=active_low), "test") as relay:
             for wanted in (True, False, True):
                 await relay.set(wanted)
                 assert await relay.get() == wanted
                 assert board.level(RELAY) == (wanted != active_low)
-        async with chip.request(CONTACT, LineSettings(active_low=active_low), "test") as contact:
+        async with chip.request(CONTACT, Settings(active_low=active_low), "test") as contact:
             for voltage in (True, False):
                 board.pull(CONTACT, voltage)
                 (edge,) = await told_edges(contact, 1)
@@ -114,7 +114,7 @@ async def test_levels_are_logical_both_ways(board: Board, active_low: bool):
     ("edges", "wanted"), [("both", [True, False] * 3), ("rising", [True] * 3), ("falling", [False] * 3)]
 )
 async def test_edges_are_numbered(board: Board, edges: str, wanted: list[bool]):
-    async with open_chip(board.name) as chip, chip.request(METER, LineSettings(edges=edges), "test") as meter:
+    async with open_chip(board.name) as chip, chip.request(METER, Settings(edges=edges), "test") as meter:
         board.pulses(METER, 3)
         found = await told_edges(meter, len(wanted))
         assert [edge.is_active for edge in found] == wanted
@@ -123,7 +123,7 @@ async def test_edges_are_numbered(board: Board, edges: str, wanted: list[bool]):
 
 
 async def test_a_contact_that_bounces_has_one_edge(board: Board):
-    async with open_chip(board.name) as chip, chip.request(BUTTON, LineSettings(debounce_s=0.3), "test") as button:
+    async with open_chip(board.name) as chip, chip.request(BUTTON, Settings(debounce_s=0.3), "test") as button:
         board.pulses(BUTTON, 5)
         board.pull(BUTTON, True)
         (edge,) = await told_edges(button, 1)
@@ -131,7 +131,7 @@ async def test_a_contact_that_bounces_has_one_edge(board: Board):
 
 
 async def test_edges_that_nobody_took_in_time_are_in_the_next_ones_number(board: Board):
-    async with open_chip(board.name) as chip, chip.request(METER, LineSettings(edges="rising"), "test") as meter:
+    async with open_chip(board.name) as chip, chip.request(METER, Settings(edges="rising"), "test") as meter:
         await anyio.to_thread.run_sync(board.pulses, METER, 3000)
         with anyio.fail_after(PATIENCE_S):
             while (await meter.edges())[-1].number < 3000:
@@ -142,16 +142,16 @@ async def test_edges_that_nobody_took_in_time_are_in_the_next_ones_number(board:
 
 async def test_a_line_has_one_user(board: Board):
     async with open_chip(board.name) as chip, open_chip(board.name) as other:
-        async with chip.request(RELAY, LineSettings(is_output=True), "heating"):
+        async with chip.request(RELAY, Settings(is_output=True), "heating"):
             line = await find(other, RELAY)
             with (
                 pytest.raises(Failed, match="line relay is used by heating") as raised,
                 translating_errors("line relay", line.used_by),
             ):
-                async with other.request(RELAY, LineSettings(is_output=True), "light"):
+                async with other.request(RELAY, Settings(is_output=True), "light"):
                     pass
             assert raised.value.code == "busy"
-        async with other.request(RELAY, LineSettings(is_output=True), "light") as relay:
+        async with other.request(RELAY, Settings(is_output=True), "light") as relay:
             await relay.set(True)
         assert (await find(chip, RELAY)).is_output
 
@@ -176,7 +176,7 @@ async def test_a_busy_line_is_an_error_until_it_is_free(board: Board, nodes: tup
     place = Path.parse("@.errors.gpio.busy.relay")
     entry = {"line": "relay", "mode": "write", "src": "set.busy"}
     async with open_chip(board.name) as chip, AsyncExitStack() as stack:
-        async with chip.request(RELAY, LineSettings(is_output=True), "heating"):
+        async with chip.request(RELAY, Settings(is_output=True), "heating"):
             kv = await stack.enter_async_context(agent(nodes[0], "busy", chip=board.name, relay=entry))
             record = await until(kv, place, bool)
             assert (record["code"], record["message"]) == ("busy", f"line relay of {board.name} is used by heating")
@@ -236,7 +236,7 @@ async def test_only_a_line_that_is_still_an_input_is_switched_off(
 ):
     name = "restart" if was_driven else "boot"
     if was_driven:
-        settings = LineSettings(is_output=True, active_low=True)
+        settings = Settings(is_output=True, active_low=True)
         async with open_chip(board.name) as chip, chip.request(RELAY, settings, "test") as relay:
             await relay.set(True)
     valve = {"line": RELAY, "mode": "write", "active_low": True, "src": f"set.{name}", "state": f"home.{name}"}

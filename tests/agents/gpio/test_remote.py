@@ -3,7 +3,7 @@
 import anyio
 import pytest
 
-from kvagents.gpio.chip import LineSettings
+from kvagents.gpio.chip import Settings
 from kvagents.gpio.remote import open_remote
 from kvagents.gpio.simulated import SimulatedChip, serving
 
@@ -12,7 +12,7 @@ from kvagents.gpio.simulated import SimulatedChip, serving
 async def test_it_can_be_cancelled_while_it_holds_a_line() -> None:
     async with serving(SimulatedChip(), "127.0.0.1", 0) as port:
         with anyio.CancelScope() as scope:
-            async with open_remote(f"127.0.0.1:{port}") as chip, chip.request(1, LineSettings(), "test"):
+            async with open_remote(f"127.0.0.1:{port}") as chip, chip.request(1, Settings(), "test"):
                 scope.cancel()
                 await anyio.sleep_forever()
         assert scope.cancelled_caught

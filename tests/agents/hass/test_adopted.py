@@ -24,8 +24,9 @@ from kvagents.hass.values import read_values
 from kvagents.rules.home_assistant.entities import TreeFacts
 from kvnode.client import Client, Outcome, Put, Quality, connect
 from kvnode.core.path import Path, Pattern
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.holds import SafetyHold
-from kvnode.model.sources import SOURCES, STATUS, Source
+from kvnode.model.sources import STATUS, Source
 from kvnode.model.trial import TRIAL, HandOver
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi

@@ -9,7 +9,7 @@ import pytest
 from kvagents.hass.moving import moved
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.sources import source_of
 from tests.agents.hass.house import P, source
 from tests.cli.fake import FakeClient, reading

@@ -16,11 +16,11 @@ from kvagents.homekit.selection import Thing, clean, select
 from kvagents.homekit.tile import Panel, Rejected, Tile
 from kvnode.client import Quality
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.outcomes import Outcome, Result
 from kvnode.model.points import Points
 from kvnode.model.quality import AWAITED, CARRIED_OVER
-from kvnode.model.sources import SOURCES, PartOf, Source
+from kvnode.model.sources import PartOf, Source
 
 ROOT = Path(("agent", "homekit", "house"))
 DRIVER = SimpleNamespace(loader=get_loader(), publish=lambda *_: None)

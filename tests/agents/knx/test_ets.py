@@ -6,8 +6,10 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from kvagents.knx.ets import EtsError, Group, read_export, read_file, with_states
+from kvagents.knx.ets import EtsError, read_export, read_file
 from kvagents.knx.ets_entries import changes, entries
+from kvagents.knx.ets_group import Group
+from kvagents.knx.ets_house import with_states
 from kvnode.core.path import Path
 
 ROOT = Path(("agent", "knx", "house"))

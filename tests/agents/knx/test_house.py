@@ -8,9 +8,10 @@ import pytest
 
 from kvagents.framework.planning.config import Config
 from kvagents.knx.agent import Knx
-from kvagents.knx.ets import Group, read_export, with_states
+from kvagents.knx.ets import read_export
 from kvagents.knx.ets_entries import as_before, changes, entries
-from kvagents.knx.ets_group import Function, Linked
+from kvagents.knx.ets_group import Function, Group, Linked
+from kvagents.knx.ets_house import with_states
 from kvnode.core.path import Path
 from tests.cli.fake import reading
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from kvagents.knx.ets import Group, read_file, with_states
-from kvagents.knx.ets_group import Linked
+from kvagents.knx.ets import read_file
+from kvagents.knx.ets_group import Group, Linked
+from kvagents.knx.ets_house import with_states
 from kvagents.knx.ets_setpoints import possible_setpoints
 from kvnode.core.path import Path
 from tests.agents.knx.test_project import HOUSE, project

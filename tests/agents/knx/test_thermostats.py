@@ -15,9 +15,9 @@ from xknx.telegram.apci import GroupValueWrite
 
 from kvagents.knx import simulated_thermostat
 from kvagents.knx.datapoints import Datapoint
-from kvagents.knx.ets import with_states
 from kvagents.knx.ets_entries import as_before, changes, entries
 from kvagents.knx.ets_group import Function, Linked
+from kvagents.knx.ets_house import with_states
 from tests.agents.knx.counterparts import Simulated
 from tests.agents.knx.test_house import ROOT, SRC, imported, named
 from tests.agents.knx.test_points import Wire, running, wire, write

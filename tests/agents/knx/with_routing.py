@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import anyio
 
-from kvagents.knx.bus import Heard, connected
+from kvagents.knx.bus import connected
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Datapoint, address_number
+from kvagents.knx.heard import Heard
 from tests.agents.knx.with_knxd import loopback_only
 
 KEY = "96F034FCCF510760CBD63DA0F70D4A9D"

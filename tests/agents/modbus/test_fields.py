@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from kvagents.modbus.bus import Master, NoAnswer, open_master
 from kvagents.modbus.commands.lines import points_of
-from kvagents.modbus.config import ModbusLine, read_register
+from kvagents.modbus.config import Line, read_register
 from kvagents.modbus.writes import write_point
 from tests.agents.modbus.counterparts import Server, Unit
 from tests.support.commands import Result
@@ -44,7 +44,7 @@ def test_a_field_is_encoded_as_it_was_decoded(ends: set[int], type: str, word: i
 async def test_a_write_keeps_the_rest_of_the_register(refused: set[int]):
     unit = Unit(functions_refused=refused)
     with Server(unit) as server:
-        async with open_master(ModbusLine("127.0.0.1", server.port, timeout_s=20)) as master:
+        async with open_master(Line("127.0.0.1", server.port, timeout_s=20)) as master:
             for entry, value, word in (
                 ({"bit": "8-15"}, 0xAB, 0xAB34),
                 ({"bit": "7-4", "write_function": 16}, 15, 0x12F4),
@@ -65,7 +65,7 @@ async def test_a_write_keeps_the_rest_of_the_register(refused: set[int]):
 async def test_two_bytes_that_are_written_at_once_both_arrive():
     unit = Unit()
     with Server(unit) as server:
-        line = ModbusLine("127.0.0.1", server.port, timeout_s=20)
+        line = Line("127.0.0.1", server.port, timeout_s=20)
         async with open_master(line) as master, anyio.create_task_group() as tasks:
             tasks.start_soon(write, master, {"bit": "8-15", "write_function": 16}, 0x12)
             tasks.start_soon(write, master, {"bit": "0-7", "write_function": 16}, 0x34)
@@ -77,7 +77,7 @@ async def test_two_bytes_that_are_written_at_once_both_arrive():
 async def test_a_unit_that_ignores_mask_writes_gets_the_next_attempt_whole():
     unit = Unit(holding={7: 0x1234}, functions_ignored={22})
     with Server(unit) as server:
-        async with open_master(ModbusLine("127.0.0.1", server.port, timeout_s=2)) as master:
+        async with open_master(Line("127.0.0.1", server.port, timeout_s=2)) as master:
             with pytest.raises(NoAnswer):
                 await write(master, {"bit": "0-7"}, 0)
             await write(master, {"bit": "0-7"}, 0)

@@ -14,7 +14,7 @@ import pytest
 from kvagents.framework.machine import Machine
 from kvagents.framework.testing.contract import until
 from kvagents.modbus.bus import Refused, open_master
-from kvagents.modbus.config import ModbusLine
+from kvagents.modbus.config import Line
 from kvagents.modbus.registers import Table
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess, free_port
@@ -45,7 +45,7 @@ def slave(tmp_path: FilePath) -> Iterator[int]:
 
 @pytest.mark.needs("gcc", "deb:libc6-dev", "deb:libmodbus-dev", "mbpoll")
 async def test_a_unit_on_libmodbus(slave: int):
-    async with open_master(ModbusLine(host="127.0.0.1", tcp_port=slave)) as master:
+    async with open_master(Line(host="127.0.0.1", tcp_port=slave)) as master:
         assert await master.read(1, Table.HOLDING, 10, 80) == list(range(10, 90))
         await master.write(1, Table.HOLDING, 3, [7, 8])
         await master.set_bits(1, 5, keep=0xFFFE, set=0)

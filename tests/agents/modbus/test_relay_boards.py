@@ -8,7 +8,7 @@ import pytest
 
 from kvagents.modbus import agent
 from kvagents.modbus.bus import Master, NoAnswer, Refused
-from kvagents.modbus.config import ModbusLine
+from kvagents.modbus.config import Line
 from tests.agents.energy.conftest import anyio_backend
 from tests.agents.modbus.in_memory import running
 from tests.agents.modbus.test_slow_units import command, outcome
@@ -21,7 +21,7 @@ class Board(Master):
     """Answers in place of the line. A read that it does not take gets `exception`, or else no answer."""
 
     def __init__(self, framing):
-        super().__init__(ModbusLine("127.0.0.1", 502, framing=framing), None)
+        super().__init__(Line("127.0.0.1", 502, framing=framing), None)
         self.channels = [0] * 16
         self.takes = lambda addresses: addresses == range(8)
         self.exception = None

@@ -11,7 +11,7 @@ from kvagents.framework.driving.pending_writes import OBEY_S
 from kvagents.modbus import agent
 from kvagents.modbus.bus import Master, Refused
 from kvagents.modbus.commands.lines import points_of
-from kvagents.modbus.config import ModbusLine
+from kvagents.modbus.config import Line
 from kvagents.modbus.writes import write_point
 from kvnode.model.outcomes import Last
 from tests.agents.energy.conftest import anyio_backend
@@ -25,7 +25,7 @@ class Gateway(Master):
     """Answers in place of the network, without mask writes. The unit stores what `takes` makes of a word."""
 
     def __init__(self):
-        super().__init__(ModbusLine("127.0.0.1", 502), None)
+        super().__init__(Line("127.0.0.1", 502), None)
         self.words = defaultdict(int)
         self.delay_s = 1.5
         self.takes = int

@@ -23,9 +23,9 @@ from typing import Any
 from paho.mqtt.client import CallbackAPIVersion, Client
 
 from kvagents.framework.errors import Failed
-from kvagents.mqtt.discovery import Entity, NotUnderstood, entities, entity_id_of, parts_in
+from kvagents.mqtt.discovery import Entity, entities, entity_id_of, parts_in
 from kvagents.mqtt.fields import NOTHING
-from kvagents.mqtt.platforms import AnnouncedPart, Context
+from kvagents.mqtt.platforms import AnnouncedPart, Context, NotUnderstood
 from kvagents.mqtt.session.topics import fits
 from kvagents.mqtt.templates.renderer import Renderer
 from kvnode.model.device_classes import meaning_of

@@ -41,7 +41,8 @@ from kvnode.client.errors import error, unavailable
 from kvnode.codec.peer import MAX_FRAME_BYTES
 from kvnode.core.path import Path
 from kvnode.data.lateness import delay_of, may_act
-from kvnode.transport.base import Connection, running
+from kvnode.transport.base import running
+from kvnode.transport.connection import Connection
 from kvnode.transport.stream import StreamConnection
 
 pytestmark = [pytest.mark.anyio, pytest.mark.slow]

@@ -13,10 +13,10 @@ from kvagents.framework.toolbox.adoption import element_of
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.commands.adopt import _planned
 from kvagents.mqtt.config import read_exchange
-from kvagents.mqtt.discovery import NotUnderstood, entities, is_meant, part_binding, parts_in
+from kvagents.mqtt.discovery import entities, is_meant, part_binding, parts_in
 from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.mosquitto_conf import command_line, read_conf
-from kvagents.mqtt.platforms import STATE
+from kvagents.mqtt.platforms import STATE, NotUnderstood
 from kvnode.cli.main import main
 from kvnode.core.path import Path
 

@@ -17,8 +17,8 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
 from kvnode.cli.main import main
+from kvnode.cli.processes.proxy import proxy_thread
 from kvnode.testing.processes import NodeProcess, run_kv
-from kvnode.testing.proxy import proxy_thread
 from tests.agents.mqtt.brokers import BrokerProcess
 
 pytestmark = pytest.mark.integration

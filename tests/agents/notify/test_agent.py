@@ -17,15 +17,16 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.machine import Machine
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.toolbox.http_client import parse_allowed
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvagents.notify import agent
-from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Notification, Rejected
+from kvagents.notify.message import MAX_TEXT_BYTES, Deferred, Notification, Rejected
 from kvagents.notify.outbox import BURST, MAX_QUEUE, Outbox
 from kvagents.notify.troubles import Troubles
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, Clock, running_on
 from kvnode.data.errors import Acknowledgement, ErrorRecord, Severity
+from kvnode.model.channels import PRIORITIES
 from kvnode.model.sources import Source
 from tests.support.virtual_node import T0, VirtualNode, anyio_backend, running, wall
 from tests.unit.model.test_wording import record

@@ -20,7 +20,8 @@ from aiosmtpd.smtp import AuthResult
 from kvagents.framework.errors import Failed
 from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
-from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvagents.notify import phone_address
 from kvagents.notify.delivery import deliver, secret_names
 from kvagents.notify.mail import send_mail

@@ -10,13 +10,14 @@ import pytest
 
 from kvagents.framework import AttributeProblem
 from kvagents.framework.running.survey import survey
-from kvagents.framework.toolbox.inbox import INBOX, Question, entry_of, read_buttons
+from kvagents.framework.toolbox.inbox import Question, entry_of, read_buttons
 from kvagents.notify import ntfy
 from kvagents.notify.message import Notification
 from kvagents.notify.outbox import Outbox
 from kvagents.notify.questions import Questions
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.effects import INBOX
 from kvnode.security.rights import READ, WRITE, Rights, rules_in
 from tests.agents.notify.test_agent import PHONE, Phone, phone, plan
 from tests.support.virtual_node import T0, anyio_backend

@@ -10,7 +10,7 @@ import pytest
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.http_server import LocalServer, Response
-from kvagents.framework.toolbox.http_client import parse_allowed
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvagents.notify.agent import Notify
 from kvnode.client import NotFound
 from tests.agents.series.support import served, until

@@ -12,12 +12,13 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.toolbox.inbox import INBOX, Answer
+from kvagents.framework.toolbox.inbox import Answer
 from kvagents.framework.toolbox.inbox_writes import Closed, answer_question
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.effects import INBOX
 from tests.support.virtual_node import VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]

@@ -12,7 +12,7 @@ from kvagents.framework import Config
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing.values import filled
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.kinds import kind
 from kvnode.model.literals import Domain
 from kvnode.model.locale import LOCALE

@@ -18,7 +18,7 @@ from kvagents.framework.past import Past
 from kvagents.framework.past.track import SECOND, Track
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.supervision.retry import RetryPolicy
-from kvagents.framework.toolbox.http_client import parse_allowed
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvagents.series.agent import Series, Timing
 from kvnode.client import Client, connect
 from kvnode.core.path import Path

@@ -21,7 +21,8 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.machine import Machine
 from kvagents.framework.past.track import SECOND
 from kvagents.framework.testing.http_server import LocalServer, Response
-from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import parse_allowed
 from kvagents.series.agent import Series
 from kvagents.series.akumuli.agent import Akumuli
 from kvagents.series.akumuli.simulated import SimulatedAkumuli

@@ -11,8 +11,8 @@ from urllib.parse import unquote
 
 import pytest
 
-from kvagents.framework.toolbox.inbox import INBOX
 from kvnode.client import Refused, sync
+from kvnode.model.effects import INBOX
 from tests.house.plugs import plugs_at
 from tests.support.houses import RealHouse
 from tests.support.nodes import wait_for

@@ -147,6 +147,6 @@ def test_a_worker_imports_nothing_and_the_launcher_little(newcomer):
 
     modules = imported(output) - imported(start_up)
     assert {name for name in modules if not name.startswith("kvnode.cli.launcher")} <= {
-        *("__future__", "_socket", "kvnode", "kvnode.__main__", "kvnode.cli", "kvnode.moved")
+        *("__future__", "_socket", "kvnode", "kvnode.__main__", "kvnode.cli")
     }
     assert "kvnode.cli.launcher.delegation" in modules

@@ -14,10 +14,9 @@ from functools import partial
 from typing import Any
 
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model import find_devices
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES
 from tests.failover.lan import until
 from tests.failover.tour import say
 from tests.family.things import modes, rows

@@ -24,7 +24,7 @@ from kvnode.client import (
     Uptodate,
 )
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change as CoreChange
+from kvnode.core.change import Change as CoreChange
 from kvnode.core.entry import Version
 from kvnode.core.limits import Limits
 from kvnode.core.path import Path, Pattern

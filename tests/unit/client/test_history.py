@@ -11,7 +11,7 @@ import pytest
 from kvnode.client import ABSENT, CasFailed, Client, History, Put, Recorded, Refused
 from kvnode.client.inspection import sibling_of
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change as CoreChange
+from kvnode.core.change import Change as CoreChange
 from kvnode.core.effects import Persist
 from kvnode.core.history import read_past, row_key
 from kvnode.core.path import Path, path_key

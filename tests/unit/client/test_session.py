@@ -31,7 +31,7 @@ from kvnode.core.ticks import Dot
 from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.served import FAST, Script, ScriptedNode, scripted
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport

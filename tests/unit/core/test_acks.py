@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kvnode.codec import peer
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.limits import Limits
 from kvnode.core.messages import MORE_LINKS, Ack, AckState, Digest, Hello, MoreLinks, PeerMessage, Versions
 from kvnode.core.path import Path

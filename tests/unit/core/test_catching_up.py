@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Digest, Versions
 from kvnode.core.path import Path

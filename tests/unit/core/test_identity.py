@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from kvnode.core.effects import Change, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused
 from kvnode.core.messages import Ack, AckState, Digest, End, PeerMessage, Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Incarnation, Ticks, is_incarnation, name_of, volatile_twin

@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from kvnode.core.effects import Change, Refused, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused, Wrote
 from kvnode.core.entry import decode_record
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Receipt, Versions

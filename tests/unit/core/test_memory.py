@@ -10,7 +10,8 @@ from collections.abc import Callable
 import pytest
 
 from kvnode.codec import peer
-from kvnode.core.effects import Change, Now, Persist, Refused
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Persist, Refused
 from kvnode.core.messages import Digest, Hello, Versions
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica

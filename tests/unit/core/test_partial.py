@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.limits import Limits
 from kvnode.core.messages import End, PathAsk, PathTell
 from kvnode.core.path import Path

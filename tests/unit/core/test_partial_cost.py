@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kvnode.core.effects import Change
+from kvnode.core.change import Change
 from kvnode.core.messages import Ack, AckAsk, PrintAsk
 from kvnode.core.path import Path
 from tests.support.replicas import Net, enc, linked

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from kvnode.codec import peer
-from kvnode.core.effects import Change, Refused, Send
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused, Send
 from kvnode.core.limits import Limits
 from kvnode.core.messages import (
     Ack,

@@ -7,7 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from kvnode.core.effects import Change, Persist, Refused, Send
+from kvnode.core.change import Change
+from kvnode.core.effects import Persist, Refused, Send
 from kvnode.core.entry import Version, decode_record
 from kvnode.core.history import place_at
 from kvnode.core.hlc import MAX_STAMP, stamp_of, wall_ms

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kvnode.core.effects import Change, Notify, Persist, Send
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify, Persist, Send
 from kvnode.core.entry import Version, decode_record, encode_record
 from kvnode.core.hlc import stamp_of, wall_ms
 from kvnode.core.messages import Versions

@@ -9,9 +9,10 @@ from typing import Any
 
 import anyio
 
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.running.agent import Agent
 from kvnode.core.path import Path
 from tests.support import virtual_node
 from tests.support.virtual_node import VirtualNode

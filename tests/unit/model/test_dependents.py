@@ -10,9 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.dependents import Dependents
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS, Source
+from kvnode.model.sources import STATUS, Source
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 ROOT = Path.parse("agent.knx.house")

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model import Devices, find_devices
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, PartOf, Source
+from kvnode.model.sources import PartOf, Source
 
 P = Path.parse
 CONTROLS = {"switch", "light", "brightness", "cover", "move", "lock", "setpoint", "climate", "button", "fan"}

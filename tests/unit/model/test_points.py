@@ -13,9 +13,10 @@ from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord, Severity
 from kvnode.model.devices import devices_of
 from kvnode.model.outcomes import Last, result_of
-from kvnode.model.points import Points, describe
+from kvnode.model.point import describe
+from kvnode.model.points import Points
 from kvnode.model.quality import Verdict
-from kvnode.model.sources import PartOf, Quality, Source, freshness
+from kvnode.model.sources import PartOf, Quality, Source
 from kvnode.model.units import conversion
 from tests.support.point_examples import EXAMPLES, NOW, SOURCE, ago, entries_of
 
@@ -129,11 +130,3 @@ def test_a_declared_device_needs_no_value_at_its_own_path():
 def test_conversions():
     assert (conversion("kW", "W")(1.5), conversion("°F", "°C")(212)) == (1500, 100)
     assert conversion("kWh", "W") is conversion("W", "W") is None
-
-
-@pytest.mark.parametrize("case", EXAMPLES["freshness"], ids=str)
-def test_freshness_still_serves_programs_of_release_0_2(case: dict[str, Any]) -> None:
-    status = {"state": case["state"], "every": 60, "seen": ago(case["seen"])}
-    source = Source("a/b", Path(()), case["stale_after"])
-    flags = {"expired": "expired" in case, "connection_is_down": "down" in case}
-    assert freshness(ago(case["age"]), source, status, NOW, **flags) == case["is"]

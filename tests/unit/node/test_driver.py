@@ -10,7 +10,8 @@ import anyio
 import pytest
 
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change, Loaded, Now, Persist
+from kvnode.core.change import Change
+from kvnode.core.effects import Loaded, Now, Persist
 from kvnode.core.messages import Hello, PeerMessage
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica

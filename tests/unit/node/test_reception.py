@@ -24,7 +24,7 @@ from kvnode.node.reception import (
     place_of,
 )
 from kvnode.security.identity import Identity
-from kvnode.transport.base import ConnectionClosed
+from kvnode.transport.connection import ConnectionClosed
 from tests.integration.test_secured_cluster import cluster
 
 

@@ -22,7 +22,7 @@ from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import NODE, USER
 from kvnode.security.trustset import TrustSet, add_admin, new_set
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tls import start_tls

@@ -459,6 +459,6 @@ def test_the_checker_shares_no_code_with_what_it_judges() -> None:
         [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=True
     )
     ours = {name for name in done.stdout.split() if name.startswith("kvnode")}
-    allowed = ("kvnode", "kvnode.moved", "kvnode.testing", "kvnode.testing.torture")
+    allowed = ("kvnode", "kvnode.testing", "kvnode.testing.torture")
     assert {name for name in ours if not name.startswith("kvnode.testing.torture.")} == set(allowed)
     assert {name.split(".")[3] for name in ours if name.count(".") > 2} == {"checker", "history"}

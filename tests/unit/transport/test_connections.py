@@ -14,8 +14,10 @@ from kvnode.testing.inprocess import WAIT_S
 from kvnode.testing.transport_contract import echo, served
 from kvnode.transport.address import Address
 from kvnode.transport.asyncio_stream import MAX_UNREAD_BYTES, AsyncioConnection, connection_over
-from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, ListenFailed, StreamConnection, running
+from kvnode.transport.base import running
+from kvnode.transport.connection import Connection, ConnectionClosed, DialFailed, ListenFailed
 from kvnode.transport.memory import MemoryStream, MemoryTransport, memory_pair
+from kvnode.transport.stream import StreamConnection
 from kvnode.transport.tcp import TcpTransport
 from kvnode.transport.wakeups import on_asyncio
 

@@ -109,7 +109,7 @@ import socket, threading, anyio
 socket.getaddrinfo = lambda *arguments, **options: threading.Event().wait()
 from kvnode.transport.address import Address
 from kvnode.transport import names
-from kvnode.transport.base import DialFailed, ListenFailed
+from kvnode.transport.connection import DialFailed, ListenFailed
 from kvnode.transport.tcp import TcpTransport
 
 async def main():

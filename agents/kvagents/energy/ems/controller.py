@@ -514,9 +514,6 @@ class SiteController:
         }
 
 
-Controller = SiteController  # its former name
-
-
 def _soc(battery: Storage, image: Image) -> float:
     """An unknown charge level counts as empty, so that losing it gives the cars no more."""
     return image.number(battery.key("soc"), 0, 100) or 0.0

@@ -334,6 +334,3 @@ class HeatController:
         if is_pellets:
             return None, MIN_LOAD + 4 * (goal + 8 - mid)
         return max(goal + 2, low + 5), MIN_LOAD + 12 * (goal - mid) + 12 * max(0, goal - 1.5 - heat)
-
-
-Controller = HeatController  # its former name

@@ -148,6 +148,3 @@ class PidLoop:
                 message += "; if the goal is a number, write it without quotes"
             raise Failed("stale_input", message)
         return number
-
-
-Controller = PidLoop  # its former name

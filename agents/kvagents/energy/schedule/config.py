@@ -37,9 +37,6 @@ class ScheduleSettings:
         return {f"{series}.{n}" if n else series: path for n, path in enumerate(self.paths.get(series, ()))}
 
 
-Settings = ScheduleSettings  # its former name
-
-
 def read_settings(config: Config, path: Path) -> ScheduleSettings:
     """Read the agent's entry and the site that it refers to. Raises :class:`AttributeProblem`."""
     if path != config.root:

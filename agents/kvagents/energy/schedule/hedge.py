@@ -53,9 +53,6 @@ class SlotDecision(NamedTuple):
     value: float
 
 
-Step = SlotDecision  # its former name
-
-
 def _transitions(problem: Problem) -> Array:
     """The weather's transition matrix into each slot. Nothing is learned about the weather at night."""
     daylight = problem.hours * (problem.pv > 0)

@@ -69,9 +69,6 @@ class DeferrableLoad(NamedTuple):
     has_begun: bool = False
 
 
-Run = DeferrableLoad  # its former name
-
-
 class Heating(NamedTuple):
     """A heat pump, the heat in its tank, and the outside temperature in each slot."""
 

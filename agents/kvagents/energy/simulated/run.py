@@ -41,9 +41,6 @@ class RunTotals:
     """The state of charge with which a car left, each time."""
 
 
-Outcome = RunTotals  # its former name
-
-
 class Simulation:
     """Runs a site on a plant for the days of its scenario."""
 

@@ -39,8 +39,6 @@ from typing import Annotated, Any, Final, Literal, NamedTuple, Self
 
 import msgspec
 
-from kvnode.model.hosts import CLAIMS as CLAIMS
-
 WRITE_TIMEOUT_S: Final = 5.0
 CONTENDED_S: Final = 0.1
 """The minimum pause between two tries at a contended claim, so that it does not load the node."""

@@ -15,9 +15,9 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.claims.claim import CLAIMS
 from kvnode.client import ABSENT, CasFailed, Change, Client, KvError, NotFound, Uptodate
 from kvnode.core.path import Path
+from kvnode.model.hosts import CLAIMS
 
 log = logging.getLogger(__name__)
 

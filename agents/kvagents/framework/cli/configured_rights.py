@@ -17,7 +17,7 @@ from kvagents.framework.tree.reads import oldest_first, values_below
 from kvnode.client import Client, Reading
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.holds import HOLDS
 from kvnode.model.outcomes import unmarked
 from kvnode.security.rights import rights_of

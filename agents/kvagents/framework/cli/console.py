@@ -33,7 +33,7 @@ from kvnode.cli.arguments.idle_options import no_effect as no_effect
 from kvnode.cli.arguments.idle_options import only_with as only_with
 from kvnode.cli.arguments.idle_options import overridden_by as overridden_by
 from kvnode.cli.arguments.parsed import ParsedParam as ParsedParam
-from kvnode.cli.command import Callback, KvCommand, KvGroup
+from kvnode.cli.command import Callback, KvGroup
 from kvnode.cli.command import Lazy as Lazy
 from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
@@ -58,10 +58,8 @@ from kvnode.data.text.wildcards import star_advice
 if TYPE_CHECKING:
     from kvagents.framework.kind import AgentKind
 
-AgentCommand = KvCommand
 AgentGroup = KvGroup
 ConsoleSession = CommandSession
-Session = CommandSession  # its former name
 
 LOG_LEVELS: Final = ("debug", "info", "warning", "error")
 LOG_LEVEL: Final = click.Option(

@@ -20,8 +20,8 @@ from kvagents.framework.tree.grants import CHECK_S
 from kvagents.framework.tree.reads import values_below
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
-from kvnode.model.sources import SOURCES, STATUS, Source, is_device_status, state_of
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.sources import STATUS, Source, is_device_status, state_of
 from kvnode.security.rights import WRITE, rights_of
 
 PATIENCE_S: Final = 2 * CHECK_S

@@ -22,7 +22,8 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
 from kvnode.model.sources import STATUS
-from kvnode.service.installation import InstalledUnit, installed_units
+from kvnode.service.installation import installed_units
+from kvnode.service.installed_unit import InstalledUnit
 from kvnode.service.needs import (
     DeviceFile,
     ListeningPort,

@@ -42,10 +42,11 @@ from kvagents.framework.cli.systemd import (
     report_remaining_access,
     warn_of_host,
 )
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.use import Tie
-from kvagents.framework.running.agent import ROOT, AgentKind
+from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.running.run import machine_of, options_of

@@ -8,19 +8,19 @@ from typing import Any
 import asyncclick as click
 
 from kvagents.framework.errors import shown
-from kvagents.framework.tree.kv import Kv
+from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS, ErrorRecord
 
 
-async def maps_below(kv: Kv, top: Path) -> dict[Path, dict[str, Any]]:
+async def maps_below(kv: Client, top: Path) -> dict[Path, dict[str, Any]]:
     """The entries below `top` that are maps, by their paths relative to it."""
     async with kv.tree(top) as rows:
         found = {Path(row.path[len(top) :]): row.value async for row in rows}
     return {path: value for path, value in found.items() if path and isinstance(value, dict)}
 
 
-async def open_errors(kv: Kv, kind: str) -> dict[Path, str]:
+async def open_errors(kv: Client, kind: str) -> dict[Path, str]:
     """The messages of a kind's open errors, by their paths below ``@.errors.KIND``."""
     records = {path: ErrorRecord.from_value(value) for path, value in (await maps_below(kv, ERRORS / (kind,))).items()}
     return {path: record.message for path, record in records.items() if record is not None and record.is_open}

@@ -8,8 +8,8 @@ from typing import Any
 import asyncclick as click
 
 from kvagents.framework.cli.console import LOG_LEVEL, AgentGroup, load_kind
+from kvagents.framework.kind import AgentKind, Option
 from kvagents.framework.running import registry
-from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.framework.running.run import MACHINE_OPTIONS
 
 

@@ -14,7 +14,8 @@ from typing import Any
 from kvagents.framework.driving import manual, request_slot, write_results
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import DONE, SENT
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result

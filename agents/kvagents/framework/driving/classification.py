@@ -12,10 +12,10 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Any, Final
 
-from kvagents.framework.driving.part.presence import Reach
+from kvagents.framework.driving.part.presence import SETTLE_S, Reach
 from kvagents.framework.driving.part.reports import ExpectedChange
 from kvagents.framework.driving.part.travel import Travel, is_closer, usual_s
-from kvagents.framework.driving.parts import SETTLE_S, PartState, SharedWrite
+from kvagents.framework.driving.parts import PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.profiles import TIMEOUT_S, TRAVEL_S
 from kvnode.model.causes import Attribution

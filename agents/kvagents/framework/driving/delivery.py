@@ -30,7 +30,8 @@ from kvagents.framework.driving import attribution, ordering, verdicts
 from kvagents.framework.driving.classification import expect
 from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.commands import Command
-from kvagents.framework.driving.parts import SETTLE_S, Ask, Delivery, PartState, Phase, Write
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import Ask, Delivery, PartState, Phase, Write
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.driving.verdicts import SENT, UNANSWERED, Step, Verdict
 from kvagents.framework.errors import Failed

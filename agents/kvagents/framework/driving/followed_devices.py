@@ -18,12 +18,13 @@ from kvagents.framework.tree.follower import Hear
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.about import About
 from kvnode.model.device_model.doors import DOOR, RELAY_KINDS
 from kvnode.model.device_model.finding import devices_among
 from kvnode.model.device_model.model import Device, Devices, DoorWiring
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.sources import Source
 
 MAX_NEIGHBOURS: Final = 16
 """Hardware with more outputs is a board of channels, each of which is described on its own."""

@@ -15,7 +15,8 @@ from datetime import datetime
 from kvagents.framework.driving import fail_safe, request_slot, wishes
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import DONE
 from kvnode.model.holds import DEVICE, MAX_HOLD_S

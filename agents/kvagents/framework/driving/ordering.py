@@ -6,7 +6,8 @@ import math
 
 from kvagents.framework.driving import power_cuts, slats
 from kvagents.framework.driving.part.binding import BindingPhase
-from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import PROTECTIVE
 from kvagents.framework.planning.profiles import STOP, TILT
 

@@ -16,7 +16,6 @@ from kvagents.framework.driving.part.binding import Binding
 from kvagents.framework.driving.part.causes import Causes
 from kvagents.framework.driving.part.losses import Loss, Losses
 from kvagents.framework.driving.part.outages import Outages
-from kvagents.framework.driving.part.presence import SETTLE_S as SETTLE_S
 from kvagents.framework.driving.part.presence import Presence
 from kvagents.framework.driving.part.received import Received
 from kvagents.framework.driving.part.record_versions import RecordVersions

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 
-from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState, Phase
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import Delivery, PartState, Phase
 from kvagents.framework.planning.profiles import TILT
 from kvnode.model.outcomes import ON_ITS_WAY
 

@@ -13,7 +13,8 @@ from dataclasses import replace
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.deadband import is_number

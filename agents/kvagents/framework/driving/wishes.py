@@ -20,7 +20,8 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
-from kvagents.framework.driving.parts import SETTLE_S, PartState, Phase
+from kvagents.framework.driving.part.presence import SETTLE_S
+from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
 from kvnode.model.causes import Reason

@@ -10,9 +10,10 @@ from kvagents.framework.past.track import SECOND, Track, micros
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import ABSENT, Client
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.about import About
 from kvnode.model.kinds import kinds
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.sources import Source
 from kvnode.model.units import unit_in_force
 
 MOST_VERSIONS: Final = 10_000

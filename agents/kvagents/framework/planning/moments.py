@@ -16,8 +16,7 @@ from typing import Final, Self
 from zoneinfo import ZoneInfo
 
 from kvnode.data.text.times import DurationError, parse_duration
-from kvnode.model.times_of_day import EVERY_DAY, clock_text, range_ends, read_range, read_time
-from kvnode.model.times_of_day import split_days as split_days
+from kvnode.model.times_of_day import EVERY_DAY, clock_text, range_ends, read_range, read_time, split_days
 from kvnode.model.weeks import days_text
 
 DAYS: Final = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")

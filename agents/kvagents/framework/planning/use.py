@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.attributes import Input, Output
 from kvnode.core.path import Path, Pattern
-from kvnode.model.roles import Role as Role
+from kvnode.model.roles import Role as Role  # kvagents.framework exports it from here
 
 READS: Final = "reads"
 WRITES: Final = "writes"

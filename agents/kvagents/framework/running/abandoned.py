@@ -11,10 +11,11 @@ from typing import NamedTuple
 
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.output_rules import NOTHING
-from kvagents.framework.planning.use import WRITES, Role, Use
+from kvagents.framework.planning.use import WRITES, Use
 from kvagents.framework.running.edits import Unread
 from kvagents.framework.running.survey import Survey
 from kvnode.core.path import Path
+from kvnode.model.roles import Role
 from kvnode.model.trial import HouseTrial
 
 

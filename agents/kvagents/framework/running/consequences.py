@@ -22,7 +22,7 @@ from typing import Any, Final
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.output_rules import NOTHING
-from kvagents.framework.planning.use import ADOPTS, WRITES, Role, Use
+from kvagents.framework.planning.use import ADOPTS, WRITES, Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.abandoned import abandoned, forgotten
 from kvagents.framework.running.edits import Affected, Consequences, Edit, Unowned, read_surroundings, still_affected
@@ -31,10 +31,11 @@ from kvagents.framework.running.trial import split_for_trial
 from kvagents.framework.toolbox.adoption import requested_places
 from kvnode.client import Client
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.channels import channels_in
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.roles import Role
+from kvnode.model.sources import Source
 from kvnode.model.trial import HouseTrial
 from kvnode.model.wording import Wording, entry_name
 

@@ -11,8 +11,7 @@ from kvagents.framework.errors import shown
 from kvagents.framework.tree.reads import entries_below, value_at
 from kvnode.client import Client, Del, KvError, Put, Refused
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
-from kvnode.model.sources import SOURCES
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.trial import TRIAL
 from kvnode.model.wording import listed
 

@@ -18,15 +18,15 @@ from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.contradictions import contradictions, copied_outputs, duplicates
 from kvagents.framework.planning.dependencies import SHARED_SCHEMA, attributes_of, idle_attributes
 from kvagents.framework.planning.known_names import PATH_SORTS, KnownNames, names_in
-from kvagents.framework.planning.use import WRITES, Role
+from kvagents.framework.planning.use import WRITES
 from kvagents.framework.running.survey import SHARED_DEST, Survey
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema, schema_file
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model import find_devices
 from kvnode.model.literals import UNKNOWN_NAME
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES
+from kvnode.model.roles import Role
 
 _UNDECLARED: Final = frozenset(Path((top,)) for top in ("mqtt", "inv", "@"))
 """The subtrees whose values no configuration announces."""

@@ -1,7 +1,7 @@
 """Finds agent kinds through the entry point group ``kvnode.agents``, in any installed package.
 
 An entry point's name is the agent's kind, its object a subclass of
-:class:`~kvagents.framework.running.agent.AgentKind`. A package adds an agent with::
+:class:`~kvagents.framework.kind.AgentKind`. A package adds an agent with::
 
     [project.entry-points."kvnode.agents"]
     weather = "my_weather.agent:Weather"
@@ -12,7 +12,7 @@ from __future__ import annotations
 from importlib.metadata import EntryPoint
 from typing import Any, Final
 
-from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.kind import AgentKind
 from kvnode.data.system.entry_points import AGENTS, complaint, installed
 
 GROUP: Final = AGENTS

@@ -16,8 +16,9 @@ from kvagents.framework.tree.questions import Question
 from kvagents.framework.tree.reads import reading_at, values_below
 from kvnode.client import KvError, Refused
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.hosts import agent_of
-from kvnode.model.sources import SOURCES, source_of
+from kvnode.model.sources import source_of
 
 
 async def keep_declared(services: Services) -> None:

@@ -11,11 +11,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.planning.use import WRITES, Role, Use
+from kvagents.framework.planning.use import WRITES, Use
 from kvagents.framework.running.survey import Survey
 from kvnode.building.access.agent_rights import agent_rules
 from kvnode.core.path import Path, Pattern
 from kvnode.model.holds import HOLDS
+from kvnode.model.roles import Role
 from kvnode.security.rights import READ, WRITE, Rights, rules_in
 
 _CONFIGURATION: Final = ["agent.#"]

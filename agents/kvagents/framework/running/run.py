@@ -16,8 +16,9 @@ from anyio.abc import TaskStatus
 
 from kvagents.framework.claims.machine_name import MachineName
 from kvagents.framework.claims.process import Process
+from kvagents.framework.kind import AgentKind, Option
 from kvagents.framework.machine import Machine, default_data
-from kvagents.framework.running.agent import Agent, AgentKind, Option
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
 from kvagents.framework.running.late_key import run_with_key

@@ -13,7 +13,6 @@ from contextlib import suppress
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvagents.framework.claims.claim import CLAIMS
 from kvagents.framework.planning.dependencies import attributes_of
 from kvagents.framework.planning.known_names import KnownNames, names_in
 from kvagents.framework.running.config_watch import override
@@ -21,6 +20,7 @@ from kvagents.framework.tree.reads import value_at
 from kvnode.client import AckTimeout, Client
 from kvnode.core.path import Path
 from kvnode.model.applied import digest
+from kvnode.model.hosts import CLAIMS
 
 log: Final = logging.getLogger(__name__)
 

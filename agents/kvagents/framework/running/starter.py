@@ -14,13 +14,13 @@ from anyio.abc import TaskGroup
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
-from kvagents.framework.planning.use import Role
 from kvagents.framework.running.families import Footprint
 from kvagents.framework.running.triage import Triage
 from kvagents.framework.services import Services
 from kvagents.framework.supervision.slices import SLICE, Slices
 from kvagents.framework.supervision.start_time import QUICK_S
 from kvnode.core.path import Path
+from kvnode.model.roles import Role
 from kvnode.model.sources import Source
 
 SLOW_SLICE: Final = 1

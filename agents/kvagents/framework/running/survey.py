@@ -15,10 +15,7 @@ from kvagents.framework.planning.attributes import Input, as_path
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.hints import MOST_HINTS, path_hint
 from kvagents.framework.planning.presses import SET
-from kvagents.framework.planning.use import ADOPTS, Role, Tie, uses_of
-from kvagents.framework.planning.use import READS as READS
-from kvagents.framework.planning.use import WRITES as WRITES
-from kvagents.framework.planning.use import Use as Use
+from kvagents.framework.planning.use import ADOPTS, READS, WRITES, Tie, Use, uses_of
 from kvagents.framework.running import registry
 from kvagents.framework.running.bindings import Planned
 from kvagents.framework.running.bindings import planned as planned
@@ -26,8 +23,10 @@ from kvagents.framework.running.survey_devices import AnnotatedDevices
 from kvagents.framework.toolbox.adoption import USUAL_DEST, element_of, requested_places
 from kvagents.framework.toolbox.moved_in import device_names, namesakes
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.model.about import ABOUT, About
-from kvnode.model.sources import SOURCES, Source
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.about import About
+from kvnode.model.roles import Role
+from kvnode.model.sources import Source
 
 BOARDS: Final = Path(("web", "board"))
 SHARED_DEST: Final = "writers"

@@ -9,7 +9,8 @@ from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.planning.door_flows import door_flows
 from kvagents.framework.planning.use import ADOPTS, READS, WRITES, Use
 from kvnode.core.path import Path, Pattern
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT
+from kvnode.model.about import About
 from kvnode.model.device_model import find_devices
 from kvnode.model.device_model.doors import DOOR
 from kvnode.model.points import Points

@@ -20,7 +20,8 @@ from kvagents.framework.supervision.slices import Priority, Slices
 from kvagents.framework.tree.declarations import is_below_any
 from kvnode.client import Change, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.model.about import ABOUT, About
+from kvnode.data.subtrees import ABOUT
+from kvnode.model.about import About
 from kvnode.model.holds import HOLDS
 from kvnode.model.needs import NEEDS, Need, Needs
 

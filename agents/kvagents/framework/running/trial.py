@@ -11,10 +11,11 @@ from kvagents.framework.driving.held_back import hold_back
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output
-from kvagents.framework.planning.use import WRITES, Role, uses_of
+from kvagents.framework.planning.use import WRITES, uses_of
 from kvagents.framework.planning.withheld import Withheld
 from kvagents.framework.supervision.connection import Connection
 from kvnode.core.path import Path
+from kvnode.model.roles import Role
 from kvnode.model.sources import Quality
 from kvnode.model.trial import HouseTrial
 

@@ -215,9 +215,6 @@ class OpenConnection:
         self.lost.set()
 
 
-Session = OpenConnection  # its former name
-
-
 class _Managed:
     """One connection, from its first user to some time after its last."""
 

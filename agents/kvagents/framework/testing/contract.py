@@ -18,18 +18,21 @@ from typing import Any, Final, Protocol
 import anyio
 
 from kvagents.framework import link as context
-from kvagents.framework.claims.claim import CLAIMS, Claim
+from kvagents.framework.claims.claim import Claim
 from kvagents.framework.claims.process import Process
-from kvagents.framework.running.agent import ROOT, Agent, AgentKind
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running.agent import ROOT, Agent
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.holds import SafetyHold
+from kvnode.model.hosts import CLAIMS
 from kvnode.model.outcomes import COMMANDS, Last, unmarked
-from kvnode.model.sources import SOURCES, STATUS, Source, source_of
+from kvnode.model.sources import STATUS, Source, source_of
 from kvnode.model.trial import HELD_BACK, TRIAL, HandOver
 
 QUICK: Final = RetryPolicy(first_s=0.05, factor=1.2, longest_s=0.3, working_after_s=0.3)

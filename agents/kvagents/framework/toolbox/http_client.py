@@ -36,10 +36,7 @@ import msgspec
 
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.machine import Machine
-from kvagents.framework.toolbox.origins import ALLOW as ALLOW
-from kvagents.framework.toolbox.origins import Origin as Origin
-from kvagents.framework.toolbox.origins import is_allowed as is_allowed
-from kvagents.framework.toolbox.origins import parse_allowed as parse_allowed
+from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
 from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.framework.toolbox.text import one_line
 from kvagents.framework.toolbox.tls import context_from_secrets

@@ -20,9 +20,7 @@ from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
-from kvnode.model.effects import ANSWER as ANSWER
-from kvnode.model.effects import INBOX as INBOX
-from kvnode.model.effects import Effect
+from kvnode.model.effects import ANSWER, INBOX, Effect
 
 MAX_BUTTONS: Final = 3
 """ntfy shows no more."""

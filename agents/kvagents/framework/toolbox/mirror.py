@@ -125,9 +125,6 @@ class SubtreeMirror(ExitStack):
         return True
 
 
-Mirror = SubtreeMirror  # its former name
-
-
 def batches(values: Mapping[Path, Any]) -> Iterator[dict[Path, Any]]:
     """Split writes into batches that a node accepts."""
     batch: dict[Path, Any] = {}

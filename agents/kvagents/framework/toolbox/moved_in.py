@@ -16,9 +16,9 @@ from kvagents.framework.toolbox.adoption import element_of
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Refused
 from kvnode.core.path import Path, PathError
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.kinds import kinds
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.sources import Source
 from kvnode.model.units import conversion
 
 if TYPE_CHECKING:

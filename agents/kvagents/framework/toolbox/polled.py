@@ -22,11 +22,12 @@ from kvagents.framework.planning.attributes import Input, Output, plan_bindings,
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.planning.use import Role, Tie
+from kvagents.framework.planning.use import Tie
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.readings.polling import Schedule
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema
+from kvnode.model.roles import Role
 
 DEFAULT_INTERVAL_S: Final = 5.0
 MISSED_POLLS: Final = 2.2

@@ -41,9 +41,6 @@ class AlarmStep:
     delay_s: float | None = None
 
 
-Step = AlarmStep  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class Alarm:
     """An alarm that an agent raises. `acknowledged` means that this happened outside the tree."""

@@ -11,7 +11,7 @@ import anyio
 
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path
-from kvnode.model.sources import SOURCES
+from kvnode.data.subtrees import SOURCES
 
 RETRY_S: Final = 1.0
 """The pause before a watch that the node has refused or ended is opened again."""

@@ -1,10 +1,7 @@
-"""The types of an agent's connection to the tree."""
+"""The type of what an agent receives when it watches the tree."""
 
 from __future__ import annotations
 
-from kvnode.client import Change, Client, EventItem, Gap, Uptodate
+from kvnode.client import Change, EventItem, Gap, Uptodate
 
 WatchItem = Change | Uptodate | Gap | EventItem
-
-Kv = Client  # the former names of the type of ``link.kv``
-FullKv = Client

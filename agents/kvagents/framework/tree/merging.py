@@ -21,7 +21,7 @@ from kvagents.framework.tree.declarations import Declarations
 from kvnode.client import CasFailed, Client, NotFound, Reading, Refused, Sibling
 from kvnode.core.path import Path
 from kvnode.model.hosts import Meeting, agent_of
-from kvnode.model.points import describe
+from kvnode.model.point import describe
 
 ALARMS: Final = ("leak", "smoke")
 

@@ -16,8 +16,8 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.system.wakeup import Wakeup
-from kvnode.model.about import ABOUT
 from kvnode.model.dependents import Dependents, reporting_agent
 from kvnode.model.points import Points
 from kvnode.model.sources import STATUS

@@ -34,9 +34,10 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import acknowledgement_of
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.hosts import CLAIMS, run_of
 from kvnode.model.quality import CARRIED_OVER, Verdict, covering, down_value
-from kvnode.model.sources import SOURCES, STATUS, Computed, Quality, state_of
+from kvnode.model.sources import STATUS, Computed, Quality, state_of
 
 log = logging.getLogger(__name__)
 

@@ -12,9 +12,9 @@ from kvagents.framework.tree.reads import reading_at, value_at
 from kvnode.client import ABSENT, Client, Refused
 from kvnode.core.path import Path
 from kvnode.data.lateness import AGAIN
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.outcomes import unmarked
-from kvnode.model.sources import SOURCES, Computed, Source, Withdrawn, declaration_in, source_of
+from kvnode.model.sources import Computed, Source, Withdrawn, declaration_in, source_of
 
 
 async def load_sources(kv: Client, agent: str, declarations: Declarations) -> CommandPaths:

@@ -22,9 +22,8 @@ from kvagents.hass.adopted.gaps import Gaps, read_house, token_in_house, without
 from kvagents.hass.adopted.parts import EntityState
 from kvnode.client import Refused
 from kvnode.core.path import Path
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.plural import counted
-from kvnode.model.about import ABOUT
-from kvnode.model.sources import SOURCES
 
 
 class _Found(NamedTuple):

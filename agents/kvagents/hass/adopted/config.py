@@ -32,7 +32,8 @@ from kvagents.framework import (
 from kvagents.framework.toolbox.moved_in import entity_at
 from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart, attribute_part
 from kvnode.core.path import Path
-from kvnode.model.sources import SOURCES, PartOf, Source
+from kvnode.data.subtrees import SOURCES
+from kvnode.model.sources import PartOf, Source
 
 SCHEMA: Final = "agent-hass-adopted"
 ADOPTED: Final = "adopted"

@@ -26,7 +26,7 @@ from kvagents.hass.adopted.parts import (
 )
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.device_classes import BINARY_KINDS, meaning_of
 from kvnode.model.device_model.functions import FUNCTIONS
 from kvnode.model.kinds import kind

@@ -12,8 +12,8 @@ from kvagents.framework.toolbox.moved_in import UNCONNECTED, Awaited
 from kvagents.hass.adopted.config import CALLS, EVENTS, NOTIFY, TRIGGERS
 from kvagents.hass.adopted.parts import PARTS
 from kvnode.core.path import Path, PathError
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.text import yaml_text
-from kvnode.model.about import ABOUT
 from kvnode.model.channels import channels_in
 
 _LABELS: Final = {"name", "area", "options"}

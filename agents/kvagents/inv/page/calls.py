@@ -11,7 +11,7 @@ from kvagents.inv.fields import InventoryError, read_mac, slug
 from kvnode.client import Client, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.sources import STATUS, state_of
 from kvnode.service.installation import how_to_run
 

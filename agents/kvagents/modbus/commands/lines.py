@@ -14,7 +14,7 @@ from kvnode.core.path import Path
 
 if TYPE_CHECKING:
     from kvagents.modbus.bus import Master
-    from kvagents.modbus.config import ModbusLine, ModbusPoint
+    from kvagents.modbus.config import Line, ModbusPoint
     from kvagents.modbus.plan import Spec
 
 HERE: Final = Path(("agent", "modbus", "kv"))
@@ -121,14 +121,14 @@ def _planned(entries: dict[Path, Any]) -> dict[str, Spec]:
     return {str(Path(path[len(HERE) :])): spec for path, spec in plan.bindings.items()}
 
 
-def line_of(address: str, given: Mapping[str, Any]) -> ModbusLine:
+def line_of(address: str, given: Mapping[str, Any]) -> Line:
     """Return the connection parameters for the arguments."""
     (point,) = points_of(address, ("0",), {key: given.get(key) for key in LINE_KEYS}).values()
     return point.line
 
 
 @asynccontextmanager
-async def connected(line: ModbusLine) -> AsyncGenerator[Master]:
+async def connected(line: Line) -> AsyncGenerator[Master]:
     """Connect to the units, turning failures into command errors."""
     from kvagents.framework import Lost
     from kvagents.modbus.bus import NoAnswer, open_master

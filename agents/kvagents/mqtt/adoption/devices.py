@@ -9,7 +9,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kvagents.mqtt.discovery import Entity, NotUnderstood, entities, entity_of, map_in
+from kvagents.mqtt.discovery import Entity, entities, entity_of, map_in
+from kvagents.mqtt.platforms import NotUnderstood
 from kvagents.mqtt.tree.paths import path_of
 from kvnode.core.path import Path
 

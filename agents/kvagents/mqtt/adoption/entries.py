@@ -14,7 +14,6 @@ from kvagents.framework.toolbox.adoption import element_of, free_path
 from kvagents.framework.toolbox.moved_in import Awaited, entity_path
 from kvagents.mqtt.discovery import (
     Entity,
-    NotUnderstood,
     checksum,
     entity_id_of,
     entity_of,
@@ -24,10 +23,10 @@ from kvagents.mqtt.discovery import (
     parts_in,
     path_in,
 )
-from kvagents.mqtt.platforms import STATE, AnnouncedPart, left_out
+from kvagents.mqtt.platforms import STATE, AnnouncedPart, NotUnderstood, left_out
 from kvagents.mqtt.platforms.purpose import is_main_feature
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.device_classes import spelled
 
 from .devices import AnnouncedDevice

@@ -22,17 +22,11 @@ from typing import Any, Final
 
 from kvagents.framework import Config
 from kvagents.framework.toolbox.adoption import element_of, free_path
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.config import AdoptionRequest, requests_in
-from kvagents.mqtt.discovery import (
-    Entity,
-    NotUnderstood,
-    checksum,
-    kept_settings,
-    map_in,
-    parts_in,
-    path_in,
-)
-from kvagents.mqtt.tree.paths import EXACT, topic_of
+from kvagents.mqtt.discovery import Entity, checksum, kept_settings, map_in, parts_in, path_in
+from kvagents.mqtt.platforms import NotUnderstood
+from kvagents.mqtt.tree.paths import topic_of
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

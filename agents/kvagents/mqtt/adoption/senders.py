@@ -12,12 +12,13 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
 
 from kvagents.framework import AttributeProblem
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.config import Exchange, read_exchange
-from kvagents.mqtt.discovery import Entity, NotUnderstood, command_topic_keys, kept_settings, map_in
+from kvagents.mqtt.discovery import Entity, command_topic_keys, kept_settings, map_in
 from kvagents.mqtt.mosquitto_acl import Acl
+from kvagents.mqtt.platforms import NotUnderstood
 from kvagents.mqtt.platforms.parts import EntitySettings
 from kvagents.mqtt.tree.authors import WILL
-from kvagents.mqtt.tree.paths import EXACT
 from kvnode.core.path import Path
 from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.outcomes import unmarked

@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kvagents.framework.toolbox.adoption import expiry_of_sleeper
-from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, map_in
+from kvagents.mqtt.discovery import Entity, entity_of, map_in
+from kvagents.mqtt.platforms import NotUnderstood
 from kvagents.mqtt.platforms.parts import as_map
 
 PREFIX: Final = "tasmota/discovery"

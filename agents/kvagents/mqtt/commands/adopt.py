@@ -18,7 +18,7 @@ from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 
 if TYPE_CHECKING:
     from kvagents.mqtt.adoption.entries import ProposedEntry
@@ -110,10 +110,10 @@ def _planned(
     awaited: Awaited | None = None,
 ) -> list[ProposedEntry]:
     """Return the entries to write, and what was not understood. `names` restricts this to some devices."""
+    from kvagents.framework.toolbox.topics import EXACT
     from kvagents.mqtt.adoption.devices import devices_in, refused_devices
     from kvagents.mqtt.adoption.entries import Adoption, ProposedEntry, area_of
     from kvagents.mqtt.discovery import is_meant
-    from kvagents.mqtt.tree.paths import EXACT
 
     devices, problems = devices_in(_messages(announced), prefix, check=check)
     for name in names:

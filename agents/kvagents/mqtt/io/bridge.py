@@ -22,6 +22,7 @@ import anyio
 
 from kvagents.framework import Failed, Link, WatchItem, first_error, value_at
 from kvagents.framework.toolbox.tls import context_from_secrets
+from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.adoption import shelly
 from kvagents.mqtt.codec import Connect, Property, Publish, Subscription
 from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
@@ -33,7 +34,7 @@ from kvagents.mqtt.session import Message
 from kvagents.mqtt.session.topics import before_wildcard
 from kvagents.mqtt.tree.authors import event_marks
 from kvagents.mqtt.tree.large import is_head
-from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
+from kvagents.mqtt.tree.paths import TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
 from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed, read_meta
 from kvagents.mqtt.tree.view import RETAINED

@@ -33,8 +33,9 @@ from kvagents.mqtt.codec import (
 from kvagents.mqtt.codec.reasons import FAILURES, text_of
 from kvagents.mqtt.io.unread import Unread
 from kvnode.transport.address import Address
-from kvnode.transport.base import Connection as Wire
-from kvnode.transport.base import ConnectionClosed, DialFailed, running
+from kvnode.transport.base import running
+from kvnode.transport.connection import Connection as Wire
+from kvnode.transport.connection import ConnectionClosed, DialFailed
 from kvnode.transport.names import why_unresolved
 from kvnode.transport.stream import StreamConnection
 from kvnode.transport.tasks import background_tasks

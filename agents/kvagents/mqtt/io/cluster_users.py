@@ -15,8 +15,9 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.toolbox.topics import TYPED
 from kvagents.mqtt.codec import Connect, Reason
-from kvagents.mqtt.tree.paths import STATUSES, TYPED, TopicError, path_of
+from kvagents.mqtt.tree.paths import STATUSES, TopicError, path_of
 from kvagents.mqtt.tree.typed import TypedValues
 from kvagents.mqtt.tree.wills import Problem
 from kvnode.building.access.authors import marked

@@ -16,8 +16,8 @@ from kvagents.mqtt.session.drop import Drop
 from kvnode.data.system.extras import install_command
 from kvnode.model.dialling import host_in
 from kvnode.transport.address import Address
-from kvnode.transport.base import MAX_CONNECTIONS, Connection, ConnectionClosed, Handler, Listener, ListenFailed
-from kvnode.transport.connection import CLOSED_BY_PEER
+from kvnode.transport.base import MAX_CONNECTIONS, Handler, Listener
+from kvnode.transport.connection import CLOSED_BY_PEER, Connection, ConnectionClosed, ListenFailed
 from kvnode.transport.tcp import TcpTransport
 from kvnode.transport.tls import TlsCodec, TlsListener
 
@@ -32,9 +32,6 @@ class ListenAddress:
     address: Address
     tls: bool = False
     websocket: bool = False
-
-
-Place = ListenAddress  # its former name
 
 
 @dataclass(frozen=True, slots=True)

@@ -221,9 +221,6 @@ class BrokerReporter:
         yield found
 
 
-Report = BrokerReporter  # its former name
-
-
 def close_past_refusals(reporter: Reporter, started: datetime, now: datetime) -> None:
     """Close the errors of clients that have not recurred since the start, or lately. A client may never come back."""
     for record in reporter.book.open():

@@ -16,9 +16,10 @@ from anyio import to_thread
 from anyio.abc import TaskStatus
 
 from kvagents.framework import CannotServe, report_health
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
-from kvagents.mqtt.tree.paths import EXACT, how_to_allow
+from kvagents.mqtt.tree.paths import how_to_allow
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in

@@ -16,9 +16,9 @@ from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.session import Broker, ClientProtocol, Connection
 from kvnode.data.clock import until_next
 from kvnode.data.system.wakeup import Wakeup
-from kvnode.transport.base import Connection as Wire
-from kvnode.transport.base import ConnectionClosed, Listener
-from kvnode.transport.connection import CLOSED_BY_PEER
+from kvnode.transport.base import Listener
+from kvnode.transport.connection import CLOSED_BY_PEER, ConnectionClosed
+from kvnode.transport.connection import Connection as Wire
 
 from .listeners import certified_name, is_ended_by_client, is_overheard
 

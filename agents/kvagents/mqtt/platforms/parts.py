@@ -10,9 +10,10 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Failed, shown
 from kvagents.framework.toolbox.checks import one_of, truth
+from kvagents.framework.toolbox.topics import TYPED
 from kvagents.mqtt.fields import NOTHING
 from kvagents.mqtt.session.topics import parse_filter
-from kvagents.mqtt.tree.paths import TYPED, path_of
+from kvagents.mqtt.tree.paths import path_of
 
 STATE: Final = "state"
 """The name of the part that stands for the entity as a whole."""

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.codec import Reason
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 
 from .held import IncomingMessage
-from .paths import EXACT, TopicError, path_of, topic_of
+from .paths import TopicError, path_of, topic_of
 from .state import BrokerState
 from .wills import Problem
 

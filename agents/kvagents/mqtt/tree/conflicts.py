@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kvagents.framework.toolbox.topics import EXACT
 from kvnode.client import Change, Put
 from kvnode.core.path import Path
 
 from .authors import SETTLED, is_will
-from .paths import EXACT, topic_of
+from .paths import topic_of
 from .presence import WILLS, Presence
 from .view import RETAINED
 

@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
+from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.session import Message
 from kvnode.client import Change, EventItem, Put
 from kvnode.data.lateness import may_act
@@ -13,7 +14,7 @@ from kvnode.data.lateness import may_act
 from .authors import SETTLED, stands_until
 from .lanes import Sent
 from .node import ignore_result
-from .paths import EXACT, STATUSES, TYPED, path_of, topic_of
+from .paths import STATUSES, path_of, topic_of
 from .records import event_message
 from .state import BrokerState
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from kvnode.model.about import ABOUT
-from kvnode.model.sources import SOURCES
+from kvagents.framework.toolbox.topics import EXACT, TYPED
+from kvnode.data.subtrees import ABOUT, SOURCES
 
 from .large import PARTS
-from .paths import EXACT, STATUSES, TYPED
+from .paths import STATUSES
 from .presence import BROKERS, WILLS
 from .view import RETAINED
 

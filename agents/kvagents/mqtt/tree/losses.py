@@ -9,11 +9,11 @@ from typing import Any, Final
 
 import msgspec
 
+from kvagents.framework.toolbox.topics import EXACT
 from kvnode.client import Change, Put
 from kvnode.core.path import Path
 
 from .node import Node, WriteResult
-from .paths import EXACT
 from .presence import BROKERS
 from .state import BrokerState
 from .wills import Problem

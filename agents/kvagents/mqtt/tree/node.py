@@ -22,9 +22,6 @@ class WriteResult(Enum):
     """The connection to the node was lost. The write may or may not have been applied."""
 
 
-Outcome = WriteResult  # its former name
-
-
 Then = Callable[[WriteResult, str], None]
 """Called once with the outcome and, for a refused write, the reason."""
 

@@ -17,9 +17,7 @@ import shlex
 from functools import lru_cache
 from typing import Final
 
-from kvagents.framework.toolbox.topics import EXACT as EXACT
-from kvagents.framework.toolbox.topics import NOT_TYPED, value_topic
-from kvagents.framework.toolbox.topics import TYPED as TYPED
+from kvagents.framework.toolbox.topics import EXACT, NOT_TYPED, TYPED, value_topic
 from kvnode.core.path import Path, PathError
 
 STATUSES: Final = "$kv"

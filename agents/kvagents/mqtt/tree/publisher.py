@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
+from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Connection, Message
 from kvnode.client import Del, Put
@@ -18,7 +19,7 @@ from .lanes import Sent
 from .large import LARGEST_VALUE, PARTS
 from .node import LazyWrites, WriteResult, ignore_result
 from .outbox import LiveOutbox
-from .paths import EXACT, TYPED, how_to_allow, path_of
+from .paths import how_to_allow, path_of
 from .presence import Present
 from .records import event_value
 from .state import BrokerState

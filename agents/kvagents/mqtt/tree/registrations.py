@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Connection
 from kvagents.mqtt.session.drop import TAKEN_ELSEWHERE
@@ -13,7 +14,6 @@ from kvnode.client.metering import METERED_REPORT_S
 from kvnode.core.path import Path
 
 from .node import LazyWrites, Node, ignore_result
-from .paths import EXACT
 from .presence import BEAT_S, BROKERS, WILLS, Present
 from .state import BrokerState
 from .wills import Wills

@@ -16,16 +16,18 @@ from msgspec.structs import replace
 
 from kvagents.framework.planning.profiles import MAIN, place_of
 from kvagents.framework.toolbox.checks import CHANNELS
+from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.authors import WILL
 from kvagents.mqtt.tree.groups import GroupTopics
-from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
+from kvagents.mqtt.tree.paths import topic_of
 from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.building.access.child_guard import RULE_STATES
 from kvnode.client import Change, Del, Put, Refused
 from kvnode.client.points import group_writes
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.model.dependents import Dependents
 from kvnode.model.groups import STOP
@@ -33,7 +35,7 @@ from kvnode.model.literals import Domain, as_written
 from kvnode.model.outcomes import COMMANDS, unmarked
 from kvnode.model.points import Points
 from kvnode.model.quality import LONGEST_VERDICT
-from kvnode.model.sources import SOURCES, Quality
+from kvnode.model.sources import Quality
 
 _SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
 """A new subscriber gets only values of these qualities."""

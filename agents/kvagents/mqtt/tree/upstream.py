@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
+from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
@@ -26,7 +27,6 @@ from .large import PARTS
 from .losses import is_record
 from .node import Node, ignore_result
 from .outbox import LiveOutbox
-from .paths import EXACT
 from .presence import BEAT_S, BROKERS, GRACE_S, WILLS
 from .publisher import Publisher
 from .registrations import Registrations

@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.session import Message
 from kvnode.client import Change, Del, Put
 from kvnode.core.path import Path
@@ -13,7 +14,7 @@ from kvnode.core.path import Path
 from .authors import WILL, is_will, qos_of
 from .downtime import Downtime
 from .large import LARGEST_VALUE, LargeMessages, is_head, split
-from .paths import EXACT, TYPED, topic_of
+from .paths import topic_of
 from .payloads import exact_value, payload_of
 from .records import meta_of, read_meta
 from .retained import RetainedIndex

@@ -13,13 +13,13 @@ from typing import Final
 from kvagents.framework import Config, Problem
 from kvagents.framework.planning.hints import LIST_IT, MOST_HINTS, UNPROVIDED, path_hint
 from kvagents.framework.toolbox.inbox import answer_path, asks
-from kvagents.rules.checking.unused import UNUSED, unused_in_message
+from kvagents.rules.checking.unused import unused_in_message
 from kvagents.rules.parsing.catalogue import Catalogue
 from kvagents.rules.parsing.rule import Aggregate, Rule, Send, Step, Write
 from kvnode.core.path import Path
 from kvnode.model.about import HELPERS
 from kvnode.model.channels import DEFAULT_EVENTS, channels_in
-from kvnode.model.literals import UNMATCHED
+from kvnode.model.literals import UNMATCHED, UNUSED
 
 NO_CHANNEL: Final = "no_channel"
 

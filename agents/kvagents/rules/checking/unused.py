@@ -9,7 +9,7 @@ from kvagents.framework import Problem
 from kvagents.rules.parsing.rule import Rule
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.channels import PRIORITIES, QUESTION_KEYS, ConfiguredChannel
-from kvnode.model.literals import UNUSED as UNUSED
+from kvnode.model.literals import UNUSED
 
 
 def unused_attributes(rule: Rule, own: Mapping[str, Any]) -> Iterator[Problem]:

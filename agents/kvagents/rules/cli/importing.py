@@ -22,11 +22,12 @@ from kvagents.framework.cli.console import (
     parameters,
 )
 from kvagents.framework.cli.into import INTO, write_into
+from kvagents.framework.toolbox.moved_in import HOME
 from kvagents.rules.checking.checks import IGNORED, read_plan
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate
 from kvagents.rules.home_assistant.checking import accepted, entries_for, new_problems
 from kvagents.rules.home_assistant.definitions import Definitions
-from kvagents.rules.home_assistant.entities import HOME, TreeFacts
+from kvagents.rules.home_assistant.entities import TreeFacts
 from kvagents.rules.home_assistant.folder import definitions_around
 from kvagents.rules.home_assistant.house import helper_value
 from kvagents.rules.home_assistant.loading import load_data
@@ -39,12 +40,12 @@ from kvagents.rules.parsing.rule import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_yaml
-from kvnode.model.about import ABOUT
 from kvnode.model.literals import Misfit
-from kvnode.model.sources import SOURCES, STATUS, Source
+from kvnode.model.sources import STATUS, Source
 
 BATCH: Final = 10_000
 """The most entries of one import, which is written whole or not at all."""

@@ -36,9 +36,10 @@ from kvagents.rules.simulation.replay_feed import feed_past
 from kvnode.client import Client
 from kvnode.client.house import house_zone
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.data.text.value_text import to_data
 from kvnode.model.literals import UNMATCHED
-from kvnode.model.sources import LEVEL, SOURCES, Source
+from kvnode.model.sources import LEVEL, Source
 
 MAX_SINCE_S: Final = 3660 * 86_400
 

@@ -6,11 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from kvagents.framework.toolbox.moved_in import HOME
 from kvagents.rules.home_assistant.blueprints import expanded
 from kvagents.rules.home_assistant.conditions import all_hold
 from kvagents.rules.home_assistant.delays import as_delay, length_of
 from kvagents.rules.home_assistant.devices import service_block
-from kvagents.rules.home_assistant.entities import HOME, Entities
+from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.logic import (
     FALSE,
     MAX_NESTING,

@@ -11,8 +11,7 @@ from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, read_path
 from kvagents.framework.planning.expression import FUNCTIONS
-from kvagents.framework.toolbox.moved_in import HOME as HOME
-from kvagents.framework.toolbox.moved_in import entity_path, part_of
+from kvagents.framework.toolbox.moved_in import HOME, entity_path, part_of
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal, shown
 from kvagents.rules.parsing import recent
@@ -20,7 +19,7 @@ from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES, UNANSWERED
 from kvnode.core.path import Path
 from kvnode.model.about import About
 from kvnode.model.kinds import kinds
-from kvnode.model.points import describe
+from kvnode.model.point import describe
 from kvnode.model.sources import Source
 from kvnode.model.units import conversion
 

@@ -7,18 +7,19 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework import Config
+from kvagents.framework.toolbox.moved_in import HOME
 from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.home_assistant.automation import Translation, automations_in, translate
 from kvagents.rules.home_assistant.checking import accepted, entries_for
-from kvagents.rules.home_assistant.entities import HOME, Entities, EntityPoint, TreeFacts
+from kvagents.rules.home_assistant.entities import Entities, EntityPoint, TreeFacts
 from kvagents.rules.home_assistant.folder import Folder
 from kvagents.rules.home_assistant.needs import Need, Usage, needs_of
 from kvagents.rules.home_assistant.syntax import Unsupported, is_number, listed, number, require_readable
 from kvagents.rules.parsing.rule import Write
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.literals import Domain, Misfit
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.sources import Source
 
 ROOT: Final = Path(("agent", "rules", "house"))
 _HELPER_KINDS: Final = {

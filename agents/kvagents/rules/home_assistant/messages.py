@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
+from kvagents.framework.toolbox.moved_in import HOME
 from kvagents.rules.home_assistant.definitions import HELPERS
-from kvagents.rules.home_assistant.entities import HOME, Entities, entity_ids
+from kvagents.rules.home_assistant.entities import Entities, entity_ids
 from kvagents.rules.home_assistant.scope import CALLS, KNX_SEND, Scope, Step
 from kvagents.rules.home_assistant.syntax import RECIPIENTS, Secret, Unsupported, is_on, listed, only
 from kvagents.rules.home_assistant.templates import constant, rendered

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.entities import HOME, Entities
+from kvagents.framework.toolbox.moved_in import HOME
+from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.syntax import Unsupported
 from kvnode.core.path import Path
 

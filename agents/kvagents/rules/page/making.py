@@ -16,7 +16,7 @@ from kvnode.client import ABSENT, Client, Put
 from kvnode.client.house import house_zone
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.device_model import Device, Devices, Part
 from kvnode.model.household import Consequence, Household
 from kvnode.model.kinds import kind

@@ -23,7 +23,7 @@ from kvnode.data.text.value_text import to_data
 from kvnode.model.kinds import kind
 from kvnode.model.literals import WORDS, Domain, Misfit
 from kvnode.model.points import Point
-from kvnode.model.times_of_day import time_text
+from kvnode.model.times_of_day import split_days, time_text
 from kvnode.model.weeks import WEEK
 
 NAME: Final = r"[^\W\d]\w*(?:\.\w+)*"
@@ -221,7 +221,7 @@ class _Reader:
     def _at_value(self, text: str) -> shapes.At | None:
         """Read a time such as ``alarm - 20 min mon-fri``."""
         try:
-            text, days = moments.split_days(text)
+            text, days = split_days(text)
         except moments.MomentError:
             return None
         parsed = _FROM_VALUE.fullmatch(text)

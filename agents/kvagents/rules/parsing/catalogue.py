@@ -9,15 +9,17 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
 
-from kvagents.framework import Config, FullKv, values_below
+from kvagents.framework import Config, values_below
 from kvagents.framework.planning.fade import FADE
 from kvagents.framework.planning.hints import LIST_IT
 from kvagents.framework.planning.profiles import Profile, opens_a_way, place_of
 from kvagents.rules.parsing.rooms import Room, listed
 from kvagents.rules.parsing.rule import Lamp
+from kvnode.client import Client
 from kvnode.core.path import ROOT, Element, Path, Pattern
+from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.spelling import did_you_mean
-from kvnode.model.about import ABOUT, HELPERS
+from kvnode.model.about import HELPERS
 from kvnode.model.applied import RECORD, hashes_in, provided_in
 from kvnode.model.channels import CHANNELS
 from kvnode.model.device_model import Device
@@ -31,7 +33,7 @@ from kvnode.model.groups import Group
 from kvnode.model.kinds import device_types, kind, kinds
 from kvnode.model.locale import LOCALE, Locale
 from kvnode.model.points import Point, Points
-from kvnode.model.sources import ACTION, SOURCES
+from kvnode.model.sources import ACTION
 
 READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#", str(LOCALE))
 """The entries against which rules are checked."""
@@ -58,12 +60,12 @@ def is_selection(text: str) -> bool:
     return _KIND_IN_PLACE.fullmatch(text) is not None or not {"+", "#"}.isdisjoint(text.split("."))
 
 
-async def declarations(kv: FullKv) -> dict[Path, Any]:
+async def declarations(kv: Client) -> dict[Path, Any]:
     """Read the entries that a catalogue is made of."""
     return await values_below(kv, SOURCES) | await values_below(kv, ABOUT)
 
 
-async def surroundings(kv: FullKv) -> dict[Path, Any]:
+async def surroundings(kv: Client) -> dict[Path, Any]:
     """Read all that the running agent checks its rules against, as far as the user may."""
     entries: dict[Path, Any] = {}
     for pattern in READS:

@@ -13,19 +13,19 @@ from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, attribute_errors
 from kvagents.framework.planning.expression import Expression
-from kvagents.framework.planning.moments import Moment, Span, split_days
+from kvagents.framework.planning.moments import Moment, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.rules.parsing.actions import Actions
 from kvagents.rules.parsing.every import Every, read_schedule
 from kvagents.rules.parsing.gestures import read_gesture
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, SUN_NAMES, TIME_NAMES, Aggregate, Edge, Rule, Step, Write
-from kvagents.rules.parsing.rule import Send as Send
 from kvagents.rules.parsing.slips import wrong_key
 from kvagents.rules.parsing.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
 from kvnode.data.text.times import aware_time
 from kvnode.model.literals import ANYTHING, Domain
+from kvnode.model.times_of_day import split_days
 
 FRESH_S: Final = 60.0
 """A change that is older than this when it arrives triggers nothing, unless the rule sets ``late``."""

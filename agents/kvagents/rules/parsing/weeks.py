@@ -9,7 +9,7 @@ from kvagents.framework import Config, Problem
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.parsing.rule import Rule, Write
 from kvnode.core.path import Path
-from kvnode.model.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.model.kinds import kind
 from kvnode.model.literals import MISFIT, Domain, Misfit, week_of
 from kvnode.model.times_of_day import DAY_NAMES

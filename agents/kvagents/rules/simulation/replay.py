@@ -153,6 +153,3 @@ def _pair(items: Iterable[Expectation | Observation]) -> None:
 
 def _pattern(one: Path | Aggregate) -> Pattern:
     return one.pattern if isinstance(one, Aggregate) else Pattern.exact(one)
-
-
-Line = ReplayLine  # its former name

@@ -15,7 +15,8 @@ from typing import Any, Final
 
 from kvagents.framework import Failed, Machine, shown
 from kvagents.framework.past.track import Track, merged
-from kvagents.framework.toolbox.http_client import HttpClient, Origin
+from kvagents.framework.toolbox.http_client import HttpClient
+from kvagents.framework.toolbox.origins import Origin
 from kvagents.series.formats import EPOCH, MICROSECOND
 from kvagents.series.remote import Readable, Sample, Server, Tags, read_host, read_url
 from kvagents.series.remote.names import escaped

@@ -19,10 +19,10 @@ from kvagents.framework.past import Past
 from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened
 from kvagents.series.plot import Curve, Look, plot
-from kvagents.series.when import before
 from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.data.system.extras import install_command
+from kvnode.data.text.typed_times import before
 
 MOST_LINES: Final = 100
 

@@ -35,12 +35,12 @@ from kvagents.series.catalogue import LONGEST_TEXT, recordable
 from kvagents.series.commands.common import call, inventories, local, patterns_of, shown
 from kvagents.series.formats import EPOCH, Hints, Row, iso
 from kvagents.series.formats.detect import read_file
-from kvagents.series.meaning import conversion
 from kvagents.series.tables import NEVER
 from kvagents.series.union import MS
 from kvnode.client import Change, Client
 from kvnode.core.path import ROOT, Path, PathError, Pattern
 from kvnode.data.text.plural import counted
+from kvnode.model.units import conversion
 
 HISTORY: Final = "@.history"
 BUFFERED: Final = 200_000

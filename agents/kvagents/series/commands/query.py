@@ -15,9 +15,9 @@ from kvagents.framework.past import By, Past, Span, Spans
 from kvagents.framework.past.track import HOUR, SECOND, micros
 from kvagents.series.commands.common import check_period, inventories, local, opened, shown
 from kvagents.series.formats import iso
-from kvagents.series.when import before
 from kvnode.core.path import Path
 from kvnode.data.text.times import rfc3339
+from kvnode.data.text.typed_times import before
 
 MOST_ROWS: Final = 200_000
 USUAL: Final = {"gauge": ("mean", "low", "high"), "counter": ("gain",), "amount": ("gain",), "state": ("share",)}

@@ -72,9 +72,6 @@ class DaemonServer:
         self._sleep.cancel()
 
 
-Server = DaemonServer  # its former name
-
-
 async def _send(lines: ObjectReceiveStream[str], stream: AnyByteStream) -> None:
     with suppress(anyio.BrokenResourceError):
         async for line in lines:

@@ -39,9 +39,6 @@ export const deviceTypes = catalogue.devices;
 /** The icons that an owner can choose from. @type {string[]} */
 export const offeredIcons = catalogue.icons;
 
-/** For pages written against release 0.2. The kinds now come with the index page. */
-export async function loadKinds() {}
-
 /**
  * Unwrap a tagged time, path or float. Other values are returned unchanged.
  * @param {any} value
@@ -311,12 +308,6 @@ export function verdict(path) {
  * @param {string} path
  */
 export const judge = (path) => verdict(path).quality;
-
-/**
- * For pages written against release 0.2. New code uses {@link verdict}.
- * @param {Row | undefined} row
- */
-export const freshness = (row) => row?.quality ?? "missing";
 
 /** @param {string} agent */
 const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");

@@ -6,7 +6,7 @@ law in the simulation that CI runs; otherwise the simulation is blind to that ki
 """
 
 from .catalogue import MUTANTS
-from .hunting import Mutant, Outcome, catch
+from .hunting import HuntResult, Mutant, catch
 from .planting import NotPlanted, Patch, planted
 
-__all__ = ["MUTANTS", "Mutant", "NotPlanted", "Outcome", "Patch", "catch", "planted"]
+__all__ = ["MUTANTS", "HuntResult", "Mutant", "NotPlanted", "Patch", "catch", "planted"]

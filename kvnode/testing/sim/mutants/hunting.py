@@ -118,9 +118,6 @@ class HuntResult(NamedTuple):
     seconds: float
 
 
-Outcome = HuntResult  # its former name
-
-
 def catch(mutant: Mutant) -> HuntResult:
     """Run the mutant until it breaks a law in a run that passes without it.
 

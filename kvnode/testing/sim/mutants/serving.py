@@ -9,7 +9,8 @@ from msgspec import structs
 from kvnode.client.resume import WatchState
 from kvnode.codec.client import ranges_of
 from kvnode.codec.client_messages import Marker, Ranges
-from kvnode.core.effects import Change, Refused, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Refused, Wrote
 from kvnode.core.ticks import Known, Ticks
 from kvnode.core.validation import refusal
 from kvnode.node import acks

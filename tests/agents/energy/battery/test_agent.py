@@ -9,7 +9,8 @@ from kvagents.energy.battery.agent import Battery
 from kvagents.energy.battery.config import Pack
 from kvagents.energy.battery.monitor import Monitor, Readings, power_limits
 from kvagents.framework.control import Image, Sample
-from kvagents.framework.running.survey import READS, survey
+from kvagents.framework.planning.use import READS
+from kvagents.framework.running.survey import survey
 from kvnode.core.path import Path
 from tests.agents.energy.home import NOW, open_home, steady_plant
 

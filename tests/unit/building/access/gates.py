@@ -10,7 +10,8 @@ from kvnode.building.access.policy import HouseholdPolicy
 from kvnode.cli.trust.admission import new_cluster
 from kvnode.codec import client_messages as p
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify, Now
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica
 from kvnode.model.sources import PartOf, Source

@@ -10,7 +10,8 @@ import pytest
 from kvnode.client.errors import AckTimeout, CasFailed, KvError, Refused
 from kvnode.codec.admin_messages import Aside
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change, Now, Wrote
+from kvnode.core.change import Change
+from kvnode.core.effects import Now, Wrote
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot

@@ -21,7 +21,7 @@ from kvnode.node.clients.limits import ClientLimits
 from kvnode.security.rights import Rights, Rule
 from kvnode.testing.inprocess import WAIT_S, eventually, running_node
 from kvnode.testing.served import ServedNode
-from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
 
 pytestmark = pytest.mark.anyio

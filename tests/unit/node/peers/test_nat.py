@@ -14,7 +14,7 @@ from kvnode.node.peers.liveness import LivenessLimits
 from kvnode.node.peers.nat import NatDetector, seen_at_feature
 from kvnode.testing.inprocess import TestNode, running_node
 from kvnode.transport.address import Address
-from kvnode.transport.base import DialFailed
+from kvnode.transport.connection import DialFailed
 from kvnode.transport.memory import MemoryTransport
 from tests.support.virtual_node import anyio_backend
 

@@ -28,7 +28,7 @@ from kvnode.security.statements import NODE, SETTING
 from kvnode.testing import inprocess
 from kvnode.testing.inprocess import TestNode, running_node
 from kvnode.transport.address import Address, parse_address
-from kvnode.transport.base import ConnectionClosed, DialFailed
+from kvnode.transport.connection import ConnectionClosed, DialFailed
 from kvnode.transport.memory import MemoryTransport
 from tests.support.virtual_node import anyio_backend
 

@@ -9,7 +9,8 @@ import pytest
 
 from bench.calls import OwnCalls
 from kvnode.client import NotFound, Uptodate, connect
-from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Notify, Now
 from kvnode.core.messages import Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, name_of

@@ -12,7 +12,8 @@ import pytest
 from msgspec import structs
 
 from kvnode.codec.values import pack
-from kvnode.core.effects import Change, Now
+from kvnode.core.change import Change
+from kvnode.core.effects import Now
 from kvnode.core.entry import Version
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica

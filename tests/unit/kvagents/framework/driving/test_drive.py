@@ -11,13 +11,14 @@ from typing import Any, ClassVar
 import anyio
 import pytest
 
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.driving.group_routing import send_to_members
 from kvagents.framework.errors import Failed
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.readings.feed import Feed
 from kvnode.client import ABSENT, Client
 from kvnode.client.errors import refused
 from kvnode.client.follow import FollowStream

@@ -5,8 +5,9 @@ from __future__ import annotations
 import anyio
 
 from kvagents.framework import AgentKind, Plan
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.planning.attributes import read_input, read_output
+from kvagents.framework.readings.feed import Feed
 from kvnode.core.path import Path
 from kvnode.model.points import Points
 from tests.support.virtual_node import VirtualNode, wall

@@ -9,14 +9,14 @@ from unittest.mock import patch
 import anyio
 import pytest
 
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.readings.inputs import Inputs, Known
-from kvagents.framework.running.agent import AgentKind
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
 from kvnode.model.points import Points
-from kvnode.model.sources import Freshness, Source, freshness, is_troubled
+from kvnode.model.sources import Quality, Source
 from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import running
 
@@ -54,14 +54,14 @@ async def test_a_value_is_judged_by_its_age_its_agent_and_the_connection():
     kv.put("@.status.agent.meter.house", status("running", 0))
     async with running(kv, kind):  # type: ignore[arg-type]
         await anyio.sleep(1)
-        assert kind.now("grid") == Known(500, 1.0, Freshness.FRESH)
-        assert kind.now("solar") == Known(None, None, Freshness.MISSING)
+        assert kind.now("grid") == Known(500, 1.0, Quality.FRESH)
+        assert kind.now("solar") == Known(None, None, Quality.MISSING)
         book = ErrorBook(Path(("meter", "house")), Path.parse("agent.meter.house"))
         book.fail(CONFIG.parent if hasattr(CONFIG, "parent") else Path(CONFIG[:-1]), "gone", "no answer", T0)
         for path, record in book.take_changed().items():
             kv.put(book.place(path), record)
         await anyio.sleep(1)
-        assert kind.now("grid").freshness is Freshness.LOST
+        assert kind.now("grid").freshness is Quality.LOST
         book.works(Path(CONFIG[:-1]), T0)
         for path, record in book.take_changed().items():
             kv.put(book.place(path), record)
@@ -69,9 +69,9 @@ async def test_a_value_is_judged_by_its_age_its_agent_and_the_connection():
         assert kind.now("grid").is_fresh
         kv.put("@.status.agent.meter.house", status("stopped", 3))
         await anyio.sleep(1)
-        assert kind.now("grid").freshness is Freshness.LOST
+        assert kind.now("grid").freshness is Quality.LOST
         await anyio.sleep(100)
-        assert kind.now("grid").freshness is Freshness.STALE
+        assert kind.now("grid").freshness is Quality.STALE
 
 
 async def test_what_changes_while_the_controller_is_busy_is_not_missed():
@@ -86,21 +86,6 @@ async def test_what_changes_while_the_controller_is_busy_is_not_missed():
         with anyio.move_on_after(100) as waited:
             await kind.inputs.changed()
         assert waited.cancelled_caught, "once is enough"
-
-
-def test_the_rule():
-    source, forever = Source("a/b", CONFIG, 60.0), Source("a/b", CONFIG, None)
-    later = T0 + timedelta(seconds=3000)
-    well = status("running", 3000)
-    assert freshness(None, source, well, later) is Freshness.MISSING
-    assert freshness(T0, source, well, later) is Freshness.STALE
-    assert freshness(T0, forever, well, later) is Freshness.FRESH, "it is told on change only"
-    assert freshness(T0, forever, status("running", 0), later) is Freshness.LOST
-    assert freshness(T0, forever, well, later, connection_is_down=True) is Freshness.LOST
-    assert freshness(T0, None, None, later) is Freshness.FRESH, "what people wrote"
-    assert freshness(T0, None, None, later, expired=True) is Freshness.STALE
-    assert is_troubled(CONFIG, {Path.parse("agent.meter.house")})
-    assert not is_troubled(CONFIG, {Path.parse("agent.meter.house.solar")})
 
 
 async def test_a_value_is_judged_when_it_changes_and_not_when_it_is_read():

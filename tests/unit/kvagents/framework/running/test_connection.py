@@ -14,10 +14,10 @@ import pytest
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.errors import Failed
+from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output, read_output
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import AgentKind
 from kvagents.framework.supervision.connection import LINGER_S, Connection, Connections, Lost
 from kvagents.framework.supervision.retry import DEFAULT_POLICY
 from kvnode.client import ABSENT

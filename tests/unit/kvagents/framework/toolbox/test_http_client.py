@@ -17,15 +17,8 @@ from kvagents.framework.cli.run_options import params_of
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.testing.http_server import LocalServer, Response
-from kvagents.framework.toolbox.http_client import (
-    ALLOW,
-    HttpClient,
-    HttpError,
-    Origin,
-    is_allowed,
-    parse_allowed,
-    retry_after,
-)
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError, retry_after
+from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed, parse_allowed
 
 pytestmark = pytest.mark.anyio
 

@@ -11,8 +11,9 @@ import pytest
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Client
 from kvnode.core.path import Path
+from kvnode.data.subtrees import SOURCES
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS, Quality, Source, Withdrawn
+from kvnode.model.sources import STATUS, Quality, Source, Withdrawn
 from tests.support.virtual_node import VirtualNode, anyio_backend
 
 __all__ = ["anyio_backend"]
