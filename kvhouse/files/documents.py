@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from kvhouse.files.errors import Invalid, Where
-from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.encodings import NotText, decode_text
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.data.text.yaml_text import STANDARD_TAG, Dialect, YamlTextError, located_documents
 
@@ -23,10 +23,9 @@ def decoded(file: str, data: bytes) -> str:
     if len(data) > MAX_BYTES:
         raise Invalid([f"{file}: the file is larger than {MAX_BYTES >> 20} MiB; split it"])
     try:
-        return data.decode(encoding_of(data))
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        raise Invalid([Where(file, line).says("this is not UTF-8; save the file with that encoding")]) from None
+        return decode_text(data)
+    except NotText as error:
+        raise Invalid([Where(file, error.line).says(error.problem)]) from None
 
 
 def parse(file: str, text: str) -> list[Any]:

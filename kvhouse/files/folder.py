@@ -89,9 +89,7 @@ def write_texts(texts: Mapping[str, str], originals: dict[FilePath, bytes]) -> N
     for name, text in texts.items():
         file = FilePath(name).resolve()
         data = file.read_bytes()
-        encoding = encoding_of(data)
-        has_no_mark = encoding == "utf-8-sig" and not data.startswith("".encode(encoding))
-        rewrite(file, text.encode("utf-8" if has_no_mark else encoding), keep_mode=True)
+        rewrite(file, text.encode(encoding_of(data)), keep_mode=True)
         originals[file] = data
 
 

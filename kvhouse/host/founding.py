@@ -130,14 +130,16 @@ def _secret(text: str, tag: str | None) -> Any:
 def _parse_quietly(file: FilePath) -> list[Any]:
     """Parse a file of secrets. The parser's own messages may quote a part of one. Raises Invalid."""
     text = read_text(file)
+    hint = ""
     try:
         documents = located_documents(text, HOUSE_YAML._replace(scalar=_secret))
         line = line_of_bare_anchor(text)
     except YamlTextError as error:
         line = error.line
+        hint = error.hint
     if line is not None:
         why = "not valid YAML; indent with spaces, name each key once, and put a secret with punctuation in quotes"
-        raise Invalid([Where(str(file), line).says(why)])
+        raise Invalid([Where(str(file), line).says(why + hint)])
     return documents
 
 

@@ -21,6 +21,8 @@ from pathlib import Path as FilePath
 from typing import Final
 from unittest.mock import patch
 
+from kvnode.data.system.small_files import read_text
+from kvnode.data.text.encodings import NotText
 from kvnode.testing.console import add_seed_options, command_parser, each_seed, say, seed_range
 
 from . import (
@@ -123,8 +125,8 @@ def _set_up_logging(is_shown: bool) -> None:
 
 def _play(file: FilePath, seed: int) -> int:
     try:
-        play(file.read_text(encoding="utf-8-sig"), seed=seed)
-    except (ScenarioError, OSError, UnicodeError) as error:
+        play(read_text(file), seed=seed)
+    except (ScenarioError, OSError, NotText) as error:
         say(f"{file}: {error}")
         return 1
     say(f"{file}: ok")
@@ -134,7 +136,7 @@ def _play(file: FilePath, seed: int) -> int:
 def _compare_twins(file: FilePath) -> int:
     differences = 0
     try:
-        story = twin.Story.parse(file.read_text(encoding="utf-8-sig"))
+        story = twin.Story.parse(read_text(file))
         for fault in twin.FAULTS:
             findings = list(twin.findings(story, [fault]))
             differences += len(findings)

@@ -23,7 +23,6 @@ from collections.abc import Iterable
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.mqtt.mosquitto_conf import text_of
 from kvagents.mqtt.passwords import parse_password_file
 from kvhouse.host.lineup import LoginFile
 from kvnode.client import ABSENT, CasFailed, Client, KvError, Unavailable
@@ -31,6 +30,7 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.system.folder_lock import FolderLock
 from kvnode.data.system.private_files import make_private_folder, rewrite, write_private
+from kvnode.data.text.encodings import decode_text
 from kvnode.security.rights import PASSWORDS
 
 log: Final = logging.getLogger("kvnode.house")
@@ -98,7 +98,7 @@ def _replace(file: FilePath, text: str, *, keep: bool) -> None:
 
 def _read(file: str) -> str | None:
     try:
-        return text_of(FilePath(file).read_bytes())
+        return decode_text(FilePath(file).read_bytes())
     except FileNotFoundError:
         return None
 

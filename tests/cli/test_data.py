@@ -259,8 +259,8 @@ def test_empty_input_is_no_value(
 
 
 def test_standard_input_must_be_text(kv: Kv, monkeypatch: pytest.MonkeyPatch) -> None:
-    _type(monkeypatch, b"\xff\xfe")
-    assert kv("set", "x", "-", "--string") == Result(2, "", "kv: standard input: not UTF-8 text (byte 1)\n")
+    _type(monkeypatch, b"\xff\xfd")
+    assert kv("set", "x", "-", "--string") == Result(2, "", "kv: standard input: not UTF-8 text; save it as UTF-8\n")
 
 
 def test_spoilt_json_is_an_error_that_names_string(kv: Kv, fake: FakeClient) -> None:

@@ -102,8 +102,8 @@ def test_the_last_line_of_a_path_counts(kv: Kv, house: FakeClient, tmp_path: Fil
         ("a.b: 1\nvalues: {a.c: 2}", "(values is not a path such as home.attic; for house files"),
         ("a.b: 1\na.b: 2", "(not YAML: line 2: found duplicate key"),
         ("a;1\nb;2", "line 1: not a line of a dump (not JSON)"),
-        (b"\xff\xfea", "not valid UTF-16 text, despite its byte-order mark"),
-        (b'{"path": "\xe9"}', "line 1: not UTF-8 text (byte 11)"),
+        (b"\xff\xfea", "not UTF-16 text; save it as UTF-8"),
+        (b'{"path": "\xe9"}', "line 1: not UTF-8 text; save it as UTF-8"),
     ],
 )
 def test_what_cannot_be_loaded(kv: Kv, fake: FakeClient, tmp_path: FilePath, content: str | bytes, says: str) -> None:

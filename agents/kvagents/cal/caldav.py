@@ -175,12 +175,14 @@ class Collection:
         size = 0
         for url in urls:
             text = _text(found.responses[url], ".//c:calendar-data") if found and url in found.responses else ""
+            body = b""
             if not text:
                 reply = await self._server.request("GET", url, {}, accept=(404,))
                 if reply.status == 404:
                     continue
-                text = ics.decode(reply.body)
+                body = reply.body
             try:
+                text = text or ics.decode(body)
                 sources = ics.split(text)
             except Failed:  # kept, so that it is reported like any other broken event
                 sources = {ics.digest(url): text}

@@ -15,7 +15,7 @@ from typing import Final
 from zoneinfo import available_timezones
 
 from kvagents.framework import Failed
-from kvnode.data.text.encodings import decode_export, encoding_of
+from kvnode.data.text.encodings import NotText, decode_export, encoding_of
 
 MAX_BYTES: Final = 32 << 20
 MAX_EVENTS: Final = 20_000
@@ -37,10 +37,13 @@ def digest(text: str) -> str:
 
 
 def decode(data: bytes) -> str:
-    """The text of a file: Unicode, or else Windows-1252."""
-    if encoding_of(data) == "utf-8-sig":
+    """Decode a file or a server's answer. Raises Failed."""
+    if encoding_of(data).startswith("utf-8"):
         data = re.sub(rb"\r?\n[ \t]", b"", data)  # a fold may split a character
-    return decode_export(data)
+    try:
+        return decode_export(data).text
+    except NotText as error:
+        raise Failed("bad_reply", f"the calendar is {error}") from None
 
 
 def _lines(text: str) -> list[str]:

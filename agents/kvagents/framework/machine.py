@@ -95,16 +95,17 @@ def _with_texts(secret: Mapping[str, Any], where: str) -> dict[str, Any]:
 
 def _parsed(path: Path, data: bytes) -> Mapping[str, Any]:
     from kvnode.data.text import yaml_text
+    from kvnode.data.text.encodings import NotText, decode_text
 
     if len(data) > MAX_SECRETS_BYTES:
         raise Failed("secrets", f"the secrets file {path} is larger than {MAX_SECRETS_BYTES} bytes")
     try:
-        found = yaml_text.load_secrets(data.decode("utf-8-sig"))
-    except UnicodeDecodeError:
-        raise Failed("secrets", f"the secrets file {path} is not UTF-8") from None
+        found = yaml_text.load_secrets(decode_text(data))
+    except NotText as error:
+        raise Failed("secrets", f"{path}, {error}") from None
     except yaml_text.YamlTextError as error:
         # Omit the parser's message, which quotes the file.
-        raise Failed("secrets", f"{error.place(path)}: not valid YAML") from None
+        raise Failed("secrets", f"{error.place(path)}: not valid YAML{error.hint}") from None
     if found is None:
         return {}
     if not isinstance(found, dict):

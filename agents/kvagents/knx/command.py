@@ -33,7 +33,7 @@ from kvagents.framework.cli.storing import store
 from kvnode.client import Refused
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT
-from kvnode.data.text.encodings import decode_export
+from kvnode.data.text.encodings import NotText, decode_export
 
 if TYPE_CHECKING:
     from kvagents.knx.bus import KnxConnection
@@ -214,7 +214,10 @@ def _project_password(file: str, password_file: str | None) -> str | None:
         return None
     if not is_zipfile(file):
         applies_only("--password-file", when="to an ETS project")
-    return decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
+    try:
+        return decode_export(FilePath(password_file).read_bytes()).text.rstrip("\r\n")
+    except NotText as error:
+        raise click.UsageError(f"{password_file}: {error}") from None
 
 
 async def _entries(console: Console, root: Path) -> dict[Path, Any]:

@@ -18,7 +18,7 @@ from kvagents.knx.ets_group import Function, Group, Linked
 from kvagents.knx.ets_house import with_states
 from kvagents.knx.ets_purpose import USUAL_SUBTYPES
 from kvnode.data.text import csv_text
-from kvnode.data.text.encodings import decode_export
+from kvnode.data.text.encodings import decode_export, encoding_of
 
 MAX_BYTES: Final = 256 * 1024 * 1024
 MAX_ADDRESSES: Final = 65_536
@@ -51,9 +51,9 @@ def read_groups(path: FilePath, password: str | None) -> list[Group]:
 
 def read_export(data: bytes) -> list[Group]:
     """The groups of an exported file. Raises EtsError."""
-    text = unicodedata.normalize("NFC", decode_export(data))
+    is_xml = data.decode(encoding_of(data), "replace").lstrip().startswith("<")  # XML declares its own encoding
     try:
-        groups = list(_xml(data) if text.lstrip().startswith("<") else _csv(text))
+        groups = list(_xml(data) if is_xml else _csv(unicodedata.normalize("NFC", decode_export(data).text)))
     except ValueError as error:
         raise EtsError(str(error)) from None
     if not groups:

@@ -8,7 +8,7 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvnode.core.path import Path
-from kvnode.data.text.encodings import decode_export
+from kvnode.data.text.encodings import NotText, decode_export
 from kvnode.data.text.yaml_text import YamlTextError, load
 
 SETPOINTS: Final = "setpoints"
@@ -28,8 +28,8 @@ def pattern_in_tree(entries: Mapping[Path, Any], root: Path) -> str:
 def pattern_in_folder(folder: FilePath, root: Path) -> str:
     """Return the pattern of the last import into the folder of a house. Raises OSError."""
     for file in sorted(folder.glob("knx-*.yaml"), key=lambda file: file.stat().st_mtime, reverse=True):
-        with suppress(YamlTextError):  # kv plan reports it
-            match load(decode_export(file.read_bytes())):
+        with suppress(NotText, YamlTextError):  # kv plan reports it
+            match load(decode_export(file.read_bytes()).text):
                 case {"entries": dict(entries)} if str(root / ENTRY) in entries:
                     return pattern_in_tree({root: entries[str(root / ENTRY)]}, root)
     return ""

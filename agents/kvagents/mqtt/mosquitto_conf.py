@@ -12,7 +12,7 @@ from kvagents.mqtt.mosquitto_listeners import Listener, Security, differences, l
 from kvagents.mqtt.mosquitto_plugins import Plugins
 from kvagents.mqtt.mosquitto_values import value_of
 from kvagents.mqtt.ports import PORT
-from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.encodings import NotText, decode_text
 
 NOT_NEEDED: Final = frozenset(
     {
@@ -75,19 +75,15 @@ Folder = Callable[[str], Mapping[str, bytes]]
 """Returns the configuration files in a folder by name. Raises OSError."""
 
 
-def text_of(data: bytes) -> str:
-    """Decode a file. Raises ValueError if it is not text."""
-    try:
-        return data.decode(encoding_of(data))
-    except UnicodeDecodeError:
-        raise ValueError("the file is not UTF-8 text") from None
-
-
 def _settings(
     data: bytes, found: Imported, folder: Folder | None, where: str = ""
 ) -> Iterator[tuple[int, str, str, str]]:
     """Yield the line number, label, key and value of each setting, with included files in their place."""
-    for number, line in enumerate(text_of(data).splitlines(), 1):
+    try:
+        text = decode_text(data)
+    except NotText as error:
+        raise ValueError(f"line {error.line}{where}: {error.problem}") from None
+    for number, line in enumerate(text.splitlines(), 1):
         key, _, value = line.replace("\t", " ").strip().partition(" ")
         value = value.strip()
         if not key or key.startswith("#"):

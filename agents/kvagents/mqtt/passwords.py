@@ -16,7 +16,7 @@ from hashlib import pbkdf2_hmac, sha512
 from hmac import compare_digest
 from typing import Final
 
-from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.encodings import NotText, decode_text
 
 ITERATIONS: Final = 100_000
 """The iteration count for new hashes."""
@@ -82,11 +82,11 @@ def _derived(password: bytes, salt: bytes, iterations: int) -> bytes:
 
 
 def parse_password_file(data: bytes) -> dict[str, Hash]:
-    """Parse a password file, detecting its text encoding. Raises PasswordFileError."""
+    """Parse a password file. Raises PasswordFileError."""
     try:
-        text = data.decode(encoding_of(data))
-    except UnicodeDecodeError:
-        raise PasswordFileError("the password file is not UTF-8 text") from None
+        text = decode_text(data)
+    except NotText as error:
+        raise PasswordFileError(f"line {error.line} of the password file is {error.problem}") from None
     users: dict[str, Hash] = {}
     for number, line in enumerate(text.splitlines(), 1):
         line = line.strip()

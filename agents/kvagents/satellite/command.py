@@ -21,7 +21,8 @@ from kvagents.satellite.places import CONSOLES, status_of
 from kvnode.client import Change, Client
 from kvnode.core.path import Path
 from kvnode.data.system.extras import install_command
-from kvnode.data.text.encodings import encoding_of
+from kvnode.data.system.small_files import read_text
+from kvnode.data.text.encodings import NotText
 
 ANSWER_TIMEOUT_S: Final = 30.0
 TRIAL_TIMEOUT_S: Final = 360.0
@@ -162,9 +163,9 @@ def _read_drivers(files: tuple[FilePath, ...]) -> dict[str, str]:
     drivers = {}
     for file in files:
         try:
-            drivers[file.stem] = file.read_text(encoding_of(file.read_bytes()))
-        except UnicodeError:
-            raise click.UsageError(f"{file} is not UTF-8; save it in that encoding") from None
+            drivers[file.stem] = read_text(file)
+        except NotText as error:
+            raise click.UsageError(f"{file}, {error}") from None
     return drivers
 
 

@@ -16,6 +16,7 @@ from kvagents.framework import Failed
 from kvagents.satellite.image import installation
 from kvagents.satellite.wifi_check import WifiResult, check_wifi
 from kvnode.data.system.private_files import rewrite
+from kvnode.data.system.small_files import read_text
 from kvnode.data.text.yaml_text import with_entry
 from kvnode.transport.address import LineSettings
 from kvnode.transport.serial_port import PortError, SerialPort
@@ -125,7 +126,7 @@ def _copy(board: Any, files: Mapping[str, bytes], progress: Progress) -> None:
 
 def store_key(file: Path, name: str, key: str | None) -> None:
     """Set or remove a board's key in a secrets file, and keep the file's other entries, comments and owner."""
-    text = file.read_text("utf-8-sig") if file.exists() else ""
+    text = read_text(file) if file.exists() else ""
     changed = with_entry(text, name, {"key": key} if key else None)
     if changed is not None:
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -23,6 +23,7 @@ from kvnode.cli.commands.node_install_secure import Securing
 from kvnode.cli.connecting.address import DEFAULT_ADDRESS, SERVICE_DIR
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.data.system.small_files import read_text
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installation import installer_for
@@ -45,7 +46,7 @@ def _with_options(file: FilePath, options: Mapping[str, Any]) -> str | None:
     """Return a saved configuration with these options, or None if it has them. Other settings and comments stay."""
     from kvnode.data.text import yaml_text
 
-    text = file.read_text(encoding="utf-8-sig")
+    text = read_text(file)
     saved = yaml_text.load(text) or {}
     wanted = {key: list(value) if isinstance(value, tuple) else value for key, value in options.items()}
     changes = {key: value for key, value in wanted.items() if saved.get(key) != value}

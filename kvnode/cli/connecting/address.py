@@ -131,8 +131,10 @@ def _other_user_hint(path: Path) -> str:
 
 def _listens_at(name: str) -> str:
     """Return the address that ``kv node install`` configured; empty if unknown."""
+    from kvnode.data.system.small_files import read_text
+
     try:
-        lines = (Path(CONFIGS) / f"{name}.yaml").read_text(encoding="utf-8").splitlines()
+        lines = read_text(Path(CONFIGS) / f"{name}.yaml").splitlines()
     except (OSError, ValueError):
         return ""
     found = [line.partition(":")[2].strip().strip("\"'") for line in lines if line.startswith("listen:")]

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from kvnode.cli.errors import usage
-from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.text.encodings import START_BYTES, NotText, decode_text, encoding_of
 
 CHUNK_BYTES: Final = 1 << 18
 MAX_LINE_BYTES: Final = 32 << 20
@@ -90,10 +90,10 @@ async def read_lines(fd: int, name: str, drained: Drained | None = None) -> Asyn
 async def _in_utf8(fd: int, name: str) -> AsyncIterator[bytes]:
     """Transcode the input to UTF-8 without a byte-order mark."""
     start = b""
-    while len(start) <= LONGEST_MARK and (chunk := await read_chunk(fd)):
+    while len(start) < START_BYTES and (chunk := await read_chunk(fd)):
         start += chunk
     encoding = encoding_of(start)
-    if encoding == "utf-8-sig":
+    if encoding.startswith("utf-8"):
         yield start.removeprefix(codecs.BOM_UTF8)
         while chunk := await read_chunk(fd):
             yield chunk
@@ -106,13 +106,13 @@ async def _in_utf8(fd: int, name: str) -> AsyncIterator[bytes]:
             chunk = await read_chunk(fd)
         yield decoder.decode(b"", final=True).encode()
     except UnicodeDecodeError:
-        raise usage(f"{name}: not valid {encoding.upper()} text, despite its byte-order mark") from None
+        raise usage(f"{name}: not {encoding.upper()} text; save it as UTF-8") from None
 
 
 def decode(data: bytes, what: str) -> str:
-    """Decode text and strip its byte-order mark. `what` names the input in error messages."""
-    encoding = encoding_of(data)
+    """Decode text. `what` names the input in error messages. Raises CliError."""
     try:
-        return data.decode(encoding)
-    except UnicodeDecodeError as exc:
-        raise usage(f"{what}: not {encoding.upper().removesuffix('-SIG')} text (byte {exc.start + 1})") from None
+        return decode_text(data)
+    except NotText as error:
+        has_lines = b"\n" in data.strip()
+        raise usage(f"{what}, {error}" if has_lines else f"{what}: {error.problem}") from None

@@ -13,7 +13,7 @@ from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path, typed
 from kvnode.data.importing.moat import Skipped
 from kvnode.data.text import json_text
-from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.encodings import WINDOWS_1252, NotText, decode_export, encoding_of
 
 TEMPORARY: Final = "it is temporary, and would never expire here"
 
@@ -92,22 +92,29 @@ class Imported:
 
     def decode(self, data: bytes, errors: str = "strict") -> str:
         """Decode a file to text with Unix line endings. Raises ValueError."""
-        encoding = self.options.encoding or encoding_of(data)
         if data.startswith((b"PK\3\4", b"\xd0\xcf\x11\xe0", b"\x1f\x8b")):
             raise ValueError("this is a workbook or an archive; save it as text, or unpack it")
-        if encoding == "utf-8-sig" and b"\0" in data[:2]:
-            encoding = "utf-16-le" if data[0] else "utf-16-be"
+        encoding = self.options.encoding
         try:
-            text = data.decode(encoding, errors)
+            if encoding or errors != "strict":
+                text = data.decode(encoding or encoding_of(data), errors)
+            else:
+                text = self._exported(data)
         except LookupError:
             raise ValueError(f"unknown encoding {encoding!r}") from None
         except UnicodeDecodeError as error:
-            is_ansi = encoding == "utf-8-sig" and data.decode(errors="ignore").isascii()
-            text = data.decode("cp1252", "replace")
-            if not is_ansi or "\ufffd" in text or "\0" in text:
-                raise ValueError(f"byte {error.start + 1} is not {error.encoding} text; use --encoding") from None
-            self.notes.append("read as Windows-1252; use --encoding if that is wrong")
+            raise ValueError(f"byte {error.start + 1} is not {error.encoding} text; use --encoding") from None
+        except NotText as error:
+            raise ValueError(f"{error}, or use --encoding") from None
         return re.sub(r"\r\r\n|\r\n?", "\n", text.removeprefix("\ufeff").removesuffix("\x1a"))
+
+    def _exported(self, data: bytes) -> str:
+        text, encoding = decode_export(data)
+        if encoding == WINDOWS_1252:
+            if not data.decode(errors="ignore").isascii():
+                raise NotText("only a part of it is UTF-8 text; save it as UTF-8")
+            self.notes.append("read as Windows-1252; use --encoding if that is wrong")
+        return text
 
 
 def json_documents(text: str) -> list[Any]:

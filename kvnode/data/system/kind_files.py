@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from kvnode.data.system.entry_points import AGENTS, complaint, installed
+from kvnode.data.text.encodings import decode_text
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -71,7 +72,7 @@ def read_kind_file(entry: EntryPoint) -> KindFile:
         module = Path(top, *modules)
         file = (module if module.is_dir() else module.parent) / FILE_NAME
         try:
-            return msgspec.convert(tomllib.loads(file.read_text(encoding="utf-8-sig")).get(entry.name, {}), KindFile)
+            return msgspec.convert(tomllib.loads(decode_text(file.read_bytes())).get(entry.name, {}), KindFile)
         except FileNotFoundError:
             continue
         except (OSError, ValueError, msgspec.ValidationError) as error:

@@ -19,7 +19,7 @@ from kvnode.codec.values import from_json, pack, to_json, unpack
 from kvnode.core.path import Path, PathError
 
 from . import json_text
-from .encodings import encoding_of
+from .encodings import decode_text
 from .yamlout import to_yaml
 
 _CBOR_PATH: Final = 39
@@ -67,12 +67,8 @@ def _numbered(values: Iterator[Any]) -> Iterator[Any]:
 # -- formats -------------------------------------------------------------------------------------------------
 
 
-def _text(data: bytes) -> str:
-    return data.decode(encoding_of(data))
-
-
 def _read_json(data: bytes) -> Iterator[Any]:
-    yield from map(from_json, json_text.load_all(_text(data)))
+    yield from map(from_json, json_text.load_all(decode_text(data)))
 
 
 def _write_json(value: Any) -> bytes:
@@ -86,7 +82,7 @@ def _write_json_line(value: Any) -> bytes:
 def _read_yaml(data: bytes) -> Iterator[Any]:
     from . import yaml_text
 
-    yield from yaml_text.load_all(_text(data))
+    yield from yaml_text.load_all(decode_text(data))
 
 
 def _write_yaml(value: Any) -> bytes:
@@ -149,7 +145,7 @@ def _to_cbor(value: Any) -> Any:
 
 
 def _read_python(data: bytes) -> Iterator[Any]:
-    for statement in ast.parse(_text(data)).body:
+    for statement in ast.parse(decode_text(data)).body:
         if not isinstance(statement, ast.Expr):
             raise ConvertError(f"line {statement.lineno}: only literals are supported")
         yield _from_python(ast.literal_eval(statement.value))

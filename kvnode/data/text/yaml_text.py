@@ -15,7 +15,7 @@ import io
 import math
 import re
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -35,23 +35,57 @@ STANDARD_TAG: Final = "tag:yaml.org,2002:"
 CORE_TAGS: Final = tuple(STANDARD_TAG + name for name in ("null", "bool", "int", "float"))
 _MERGE_KEY: Final = "<<"
 _MERGE_TAG: Final = f"{STANDARD_TAG}merge"
+_NO_BREAK_SPACE: Final = "\xa0"
+_FALSE_SPACE: Final = re.compile("^-?\xa0|:\xa0")
 _HAS_ZONE: Final = re.compile(r".*:\d\d(\.\d*)?\s*([Zz]|[+-]\d\d?(:?\d\d)?)", re.ASCII)
 
 
 class YamlTextError(ValueError):
     """Invalid YAML, or YAML with an unsupported value. The one-line message includes the location.
 
-    `line` counts from 1, and is 0 if it is unknown.
+    `line` counts from 1, and is 0 if it is unknown. `hint` is the end of `problem` that names a likely cause. It quotes
+    nothing, so it may be shown for a file of secrets.
     """
 
-    def __init__(self, problem: str, line: int = 0) -> None:
-        super().__init__(f"line {line}: {problem}" if line else problem)
-        self.problem = problem
+    def __init__(self, problem: str, line: int = 0, hint: str = "") -> None:
+        self.problem = problem + hint
         self.line = line
+        self.hint = hint
+        super().__init__(f"line {line}: {self.problem}" if line else self.problem)
 
     def place(self, file: object) -> str:
         """Name the file and the line, without quoting any of the content."""
         return f"{file}, line {self.line}" if self.line else str(file)
+
+
+# -- no-break spaces ---------------------------------------------------------------------------------------------
+
+
+def _space_hint(text: str, line: int) -> str:
+    """Name the last no-break space up to `line`, if there is one. Text that is copied from a web page has them."""
+    lines = enumerate(text.split("\n")[:line], 1)
+    numbers = [number for number, source in lines if _NO_BREAK_SPACE in source]
+    return f"; line {numbers[-1]} has a no-break space, which YAML does not treat as a space" if numbers else ""
+
+
+def _refuse_false_spaces(text: str) -> None:
+    """Raise YamlTextError if a no-break space indents a line, or follows the colon of a key or the dash of an item.
+
+    YAML would take it for text, often without an error. Quoted text and a value beside its key are not checked.
+    """
+    if _NO_BREAK_SPACE not in text:
+        return
+    import yaml
+
+    colon_line = 0
+    with suppress(yaml.YAMLError):  # the parser reports it
+        for token in yaml.scan(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader)):
+            line = _line(token)
+            is_plain = isinstance(token, yaml.ScalarToken) and token.plain
+            if is_plain and line != colon_line and _FALSE_SPACE.search(token.value):
+                raise YamlTextError("not valid YAML", line, _space_hint(text, token.end_mark.line + 1))
+            if not isinstance(token, (yaml.TagToken, yaml.AnchorToken)):
+                colon_line = line if isinstance(token, yaml.ValueToken) else 0
 
 
 # -- ruamel.yaml -------------------------------------------------------------------------------------------------
@@ -86,7 +120,7 @@ def native_documents(text: str, tags: Mapping[str, Callable[[str], Any]] | None 
     scalars = {**dict.fromkeys(CORE_TAGS, plain_scalar), f"{STANDARD_TAG}value": str, **(tags or {})}
     for tag, make in scalars.items():
         Constructor.add_constructor(tag, lambda self, node, make=make: make(self.construct_scalar(node)))
-    with _ruamel(Constructor) as parser:
+    with _ruamel(text, Constructor) as parser:
         for document in parser.load_all(text):
             _count(document, {})
             yield document
@@ -94,7 +128,7 @@ def native_documents(text: str, tags: Mapping[str, Callable[[str], Any]] | None 
 
 def load(text: str, constructor: type[SafeConstructor] | None = None, *, allow_duplicate_keys: bool = False) -> Any:
     """Parse a file of one document, in which dates and ``1_000`` are not text. Raises only :class:`YamlTextError`."""
-    with _ruamel(constructor) as parser:
+    with _ruamel(text, constructor) as parser:
         parser.allow_duplicate_keys = allow_duplicate_keys
         try:
             document = parser.load(text)
@@ -154,14 +188,14 @@ def load_leniently(text: str, tagged: Callable[[str, str], Any]) -> Any:
 
 def compose(text: str) -> Node | None:
     """Parse a file of one document to nodes, with tags and line numbers. Raises YamlTextError, RecursionError."""
-    with _ruamel() as parser:
+    with _ruamel(text) as parser:
         root: Node | None = parser.compose(text)
     return root
 
 
 def compose_all(text: str) -> list[Node]:
     """Parse each document to nodes. Raises YamlTextError, RecursionError."""
-    with _ruamel() as parser:
+    with _ruamel(text) as parser:
         return list(parser.compose_all(text))
 
 
@@ -170,7 +204,7 @@ def with_entry(text: str, key: str, value: Any) -> str | None:
 
     Returns None if there is nothing to remove.
     """
-    with _ruamel(kind="rt") as parser:
+    with _ruamel(text, kind="rt") as parser:
         content = parser.load(text) or {}
     if value is not None:
         content[key] = value
@@ -194,7 +228,7 @@ def dump(document: dict[str, Any], is_one_line: Callable[[dict[Any, Any]], bool]
         return found
 
     out = io.StringIO()
-    with _ruamel(kind="rt") as writer:
+    with _ruamel("", kind="rt") as writer:
         writer.width = 1000
         writer.representer.ignore_aliases = lambda _data: True
         writer.dump(styled(document), out)
@@ -202,11 +236,12 @@ def dump(document: dict[str, Any], is_one_line: Callable[[dict[Any, Any]], bool]
 
 
 @contextmanager
-def _ruamel(constructor: type[SafeConstructor] | None = None, kind: str = "safe") -> Iterator[YAML]:
-    """Provide a parser, and turn its errors into one line. One of the kind ``rt`` keeps comments and styles."""
+def _ruamel(text: str, constructor: type[SafeConstructor] | None = None, kind: str = "safe") -> Iterator[YAML]:
+    """Provide a parser for `text`, and turn its errors into one line. The kind ``rt`` keeps comments and styles."""
     from ruamel.yaml import YAML
     from ruamel.yaml.error import MarkedYAMLError, YAMLError
 
+    _refuse_false_spaces(text)
     parser = YAML(typ=kind, pure=True)
     if constructor is not None:
         parser.Constructor = constructor
@@ -215,7 +250,8 @@ def _ruamel(constructor: type[SafeConstructor] | None = None, kind: str = "safe"
     except MarkedYAMLError as err:
         mark = err.problem_mark or err.context_mark
         problem = " ".join(str(err.problem or err.context).split())
-        raise YamlTextError(problem, 0 if mark is None else mark.line + 1) from None
+        line = 0 if mark is None else mark.line + 1
+        raise YamlTextError(problem, line, _space_hint(text, line)) from None
     except YAMLError as err:
         raise YamlTextError(" ".join(str(err).split())) from None
 
@@ -314,6 +350,7 @@ def _libyaml(text: str) -> Iterator[Any]:
     """Provide a parser, and turn its errors into one line."""
     import yaml
 
+    _refuse_false_spaces(text)
     try:
         yield getattr(yaml, "CBaseLoader", yaml.BaseLoader)(text)
     except yaml.MarkedYAMLError as error:
@@ -326,7 +363,7 @@ def _libyaml(text: str) -> Iterator[Any]:
             why = "put a key that starts with @ in quotes"
         elif error.context_mark is not None and error.context_mark.line != line:
             why += f", {error.context} that starts in line {error.context_mark.line + 1}"
-        raise YamlTextError(why, line + 1) from None
+        raise YamlTextError(why, line + 1, _space_hint(text, line + 1)) from None
     except yaml.reader.ReaderError as error:
         line = text.encode().count(b"\n", 0, error.position)
         raise YamlTextError(f"not valid YAML: {error.reason}", line + 1) from None

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from kvnode.data.text.encodings import NotText, decode_text
 from kvnode.data.text.scalars import ScalarError, plain_scalar
 from kvnode.data.text.yaml_text import STANDARD_TAG, Node, YamlTextError, compose
 
@@ -53,9 +54,9 @@ def _read_text(path: Path) -> str:
     if len(data) > MAX_FILE_BYTES:
         raise YamlTextError(f"expected a file of at most {MAX_FILE_BYTES} bytes")
     try:
-        return data.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        raise YamlTextError("expected UTF-8 text", data.count(b"\n", 0, error.start) + 1) from None
+        return decode_text(data)
+    except NotText as error:
+        raise YamlTextError(error.problem, error.line) from None
 
 
 class _Builder:

@@ -108,7 +108,7 @@ def test_import(kv: Kv, fake: FakeClient, tmp_path: FilePath, data: bytes):
         ("hall: {in: home, at: 750, do: {lamp: true}}", 'write "07:50" or "12:30", in quotes'),
         ("hall: {in: home, while: motion, du: {lamp: true}}", "unknown key"),
         ("", "is empty"),
-        ("zone:\xa0UTC\nhall: {}", "no-break spaces"),
+        ("zone:\xa0UTC\nhall: {}", "line 1 has a no-break space"),
         ("hall: {in: home", "line 1: "),
         ("- alias: x", "a list"),
     ],

@@ -138,6 +138,18 @@ def test_different_columns_of_one_title_are_named(read: Read):
         read("time,a,a\n1705572000,1,2")
 
 
+def test_an_unknown_encoding_is_named(tmp_path: Path):
+    (tmp_path / "f").write_text("time,a\n1705572000,Ťažký\n", "cp1250")
+    with pytest.raises(ValueError, match="not UTF-8, UTF-16 or Windows-1252 text"):
+        list(read_file(tmp_path / "f", Hints()))
+
+
+def test_windows_1252_may_show_only_late(tmp_path: Path):
+    rows = "".join(f"{1705572000 + second},a,1\n" for second in range(500))
+    (tmp_path / "f").write_text(f"time,name,value\n{rows}1705573000,Wärme,7\n", "cp1252")
+    assert {row.name for row in read_file(tmp_path / "f", Hints())} == {"a", "Wärme"}
+
+
 def test_utf_16_needs_no_byte_order_mark(tmp_path: Path):
     (tmp_path / "f").write_text("Zeit;Wärme\n1705572000;7\n", "utf-16-le")
     assert [(row.name, row.value) for row in read_file(tmp_path / "f", Hints())] == [("Wärme", 7)]

@@ -116,7 +116,7 @@ def test_a_byte_order_mark_names_the_encoding(form: str, encoding: str) -> None:
     ("form", "data", "says"),
     [
         ("json", b'{"a": 1} {"b"', "value 2: Expecting ':' delimiter"),
-        ("json", b"\xff", "value 1: 'utf-8' codec"),
+        ("json", b"\xff", "value 1: line 1: not UTF-8 text"),
         ("json", b"[" * 10_000, "value 1: "),
         ("json", b'{"a": 1, "a": 2}', 'value 1: the key "a" appears twice'),
         ("json", b"[1, NaN]", "value 1: NaN is not a JSON number"),

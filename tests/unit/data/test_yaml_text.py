@@ -46,3 +46,15 @@ def test_an_entry_is_set_and_removed_and_comments_stay() -> None:
 def test_no_parser_is_imported_before_it_is_needed() -> None:
     program = "import sys, kvnode.data.text.yaml_text; print({'yaml', 'ruamel'} & sys.modules.keys())"
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "set()\n"
+
+
+@pytest.mark.parametrize("text", ["a:\xa0b", "-\xa0a", "- a:\xa0b", "{a: 1,\xa0b: 2}", "a: {b:\xa0c}", "\xa0a: 1"])
+def test_a_no_break_space_in_place_of_a_space_is_named(text: str) -> None:
+    for parse in (lambda: list(documents(text)), lambda: located_documents(text, SHOUTING)):
+        with pytest.raises(YamlTextError, match="line 1 has a no-break space"):
+            parse()
+
+
+def test_a_no_break_space_in_a_text_or_a_comment_is_accepted() -> None:
+    text = '# a:\xa0b\na: &x b:\xa0c\nd: ["\xa0", 5\xa0kW]\ne: |\n  \xa0f:\xa0g\n'
+    assert list(documents(text)) == [{"a": "b:\xa0c", "d": ["\xa0", "5\xa0kW"], "e": "\xa0f:\xa0g\n"}]

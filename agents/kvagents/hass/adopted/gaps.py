@@ -13,7 +13,9 @@ from kvagents.hass.adopted.config import CALLS, EVENTS, NOTIFY, TRIGGERS
 from kvagents.hass.adopted.parts import PARTS
 from kvnode.core.path import Path, PathError
 from kvnode.data.subtrees import ABOUT
+from kvnode.data.system.small_files import read_text
 from kvnode.data.text import yaml_text
+from kvnode.data.text.encodings import NotText
 from kvnode.model.channels import channels_in
 
 _LABELS: Final = {"name", "area", "options"}
@@ -66,9 +68,13 @@ def read_house(folder: FilePath) -> HouseFiles:
         if file.stem == "secrets" or file.name.startswith("."):
             continue
         try:
-            for document in yaml_text.load_all(file.read_text(encoding="utf-8-sig")):
+            for document in yaml_text.load_all(read_text(file)):
                 _add_document(house, document or {}, is_awaited=file.name == UNCONNECTED)
-        except (OSError, ValueError, AttributeError, PathError, yaml_text.YamlTextError):
+        except OSError as error:
+            raise Failed("file", f"{file}: {error.strerror}") from None
+        except (NotText, yaml_text.YamlTextError) as error:
+            raise Failed("file", f"{file}: {error}") from None
+        except (ValueError, AttributeError, PathError):
             raise Failed("file", f"{file} cannot be read; kv plan {folder} says why") from None
     return house
 

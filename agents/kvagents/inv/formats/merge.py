@@ -22,7 +22,7 @@ from kvagents.inv.fields import (
 )
 from kvagents.inv.model import Inventory, Net
 from kvnode.core.path import Path
-from kvnode.data.text.encodings import decode_export
+from kvnode.data.text.encodings import NotText, decode_export
 
 T = TypeVar("T")
 
@@ -33,7 +33,10 @@ MAX_ROUNDS: Final = 10
 
 def decode(data: bytes) -> str:
     """Decode a text file as editors and spreadsheets save it."""
-    text = decode_export(data)
+    try:
+        text = decode_export(data).text
+    except NotText as error:
+        raise InventoryError(str(error)) from None
     if "\0" in text:
         raise InventoryError("not a text file; save it as UTF-8 text or CSV")
     return text

@@ -10,7 +10,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, command
-from kvnode.data.text.encodings import decode_export
+from kvnode.data.text.encodings import NotText, decode_export
 
 MAX_BYTES: Final = 1024 * 1024
 
@@ -20,7 +20,10 @@ def _read(file: FilePath) -> str:
         data = stream.read(MAX_BYTES + 1)
     if len(data) > MAX_BYTES:
         raise click.UsageError(f"{file} is larger than {MAX_BYTES >> 20} MiB")
-    return decode_export(data)
+    try:
+        return decode_export(data).text
+    except NotText as error:
+        raise click.UsageError(f"{file}: {error}") from None
 
 
 def _included(name: str, by: PurePath) -> tuple[PurePath, str]:

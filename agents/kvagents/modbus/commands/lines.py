@@ -11,6 +11,8 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import Seconds, failures_as, no_effect
 from kvnode.core.path import Path
+from kvnode.data.system.small_files import read_text
+from kvnode.data.text.encodings import NotText
 
 if TYPE_CHECKING:
     from kvagents.modbus.bus import Master
@@ -66,12 +68,12 @@ def device_of(text: str) -> Any:
     if file.suffix.lower() not in (".yaml", ".yml", ".json"):
         return text
     try:
-        found = read_yaml(file.read_text(encoding="utf-8-sig"), file.stem)
+        found = read_yaml(read_text(file), file.stem)
         describe(found, file.stem)
     except OSError as error:
         raise click.UsageError(f"cannot read {text}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise click.UsageError(f"{text} is not UTF-8") from None
+    except NotText as error:
+        raise click.UsageError(f"{text}, {error}") from None
     except DescriptionError as error:
         raise click.UsageError(str(error)) from None
     return found

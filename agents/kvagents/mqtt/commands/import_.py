@@ -98,10 +98,10 @@ def _drop_bad_topics(name: str, entry: dict[str, Any], imported: Imported) -> No
 def _rights(file: str) -> list[tuple[str, str]]:
     """Return the output rows for an ACL file."""
     from kvagents.mqtt.mosquitto_acl import Acl, read_acl
-    from kvagents.mqtt.mosquitto_conf import text_of
+    from kvnode.data.text.encodings import decode_text
 
     try:
-        text = text_of(read_logins(FilePath(file)))
+        text = decode_text(read_logins(FilePath(file)))
         Acl(text)
         commands, left = read_acl(text)
     except (OSError, ValueError) as error:

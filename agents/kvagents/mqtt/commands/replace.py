@@ -20,11 +20,12 @@ from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.io.client import ClientError
 from kvagents.mqtt.io.migration import copy_from_tree, copy_to_tree, opened_database
 from kvagents.mqtt.mosquitto_acl import Acl
-from kvagents.mqtt.mosquitto_conf import Imported, text_of
+from kvagents.mqtt.mosquitto_conf import Imported
 from kvagents.mqtt.passwords import parse_password_file
 from kvagents.mqtt.ports import PORT
 from kvnode.client import KvError, parse_address
 from kvnode.data.system.private_files import make_private_folder, rewrite, write_private
+from kvnode.data.text.encodings import decode_text
 from kvnode.data.text.plural import counted
 from kvnode.service import mosquitto
 from kvnode.service.install import Places
@@ -181,7 +182,7 @@ def _checked(key: str, file: FilePath) -> bytes:
         if key == "users":
             parse_password_file(data)
         elif key == "acl":
-            Acl(text_of(data))
+            Acl(decode_text(data))
     except ValueError as error:
         raise click.UsageError(f"{file}: {error}") from None
     return data

@@ -14,12 +14,12 @@ from kvagents.framework import CannotServe
 from kvagents.mqtt.codec import Connect
 from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.mosquitto_acl import Acl
-from kvagents.mqtt.mosquitto_conf import text_of
 from kvagents.mqtt.passwords import Hash, parse_password_file
 from kvagents.mqtt.session import Connection
 from kvnode.client import Client, KvError
 from kvnode.client.points import visible
 from kvnode.data.clock import SYSTEM
+from kvnode.data.text.encodings import decode_text
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 
 from .logins import Logins, PasswordFile
@@ -134,7 +134,7 @@ class OwnLogins:
         server.review(lambda user: False, outdated)
 
     async def _take_acl(self, data: bytes) -> None:
-        lines = text_of(data).splitlines()
+        lines = decode_text(data).splitlines()
         self._acl = Acl("\n".join(lines))
         rules = (line for line in map(str.strip, lines) if line and not line.startswith("#"))
         self.policy = replace(self.policy, acl="\n".join(rules))

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.syntax import Input, Secret, Unreadable, listed
 from kvagents.rules.parsing.files import MAX_BYTES
-from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.text.encodings import NotText, decode_text
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.data.text.yaml_text import CORE_TAGS, Node, YamlTextError, compose_all
 
@@ -81,12 +81,11 @@ class _Loader:
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")  # an anchor may be defined twice
-                text = data.decode(encoding_of(data[: LONGEST_MARK + 1]))
-                nodes = compose_all(text)
-        except UnicodeDecodeError:
-            return Unreadable(f"{file} is not UTF-8 text")
+                nodes = compose_all(decode_text(data))
+        except NotText as error:
+            return Unreadable(f"{file}, {error}")
         except YamlTextError as error:
-            return Unreadable(f"{error.place(file)}: not valid YAML")
+            return Unreadable(f"{error.place(file)}: not valid YAML{error.hint}")
         self._open.append(file.resolve())
         documents = [self._value(node, file.parent, is_top=len(self._open) == 1) for node in nodes]
         documents = [one for one in documents if one is not None]

@@ -14,7 +14,7 @@ from typing import Any, Final
 from kvagents.framework import Failed, as_path
 from kvagents.rules.parsing.rule import RULES
 from kvnode.core.path import Path, PathError
-from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.text.encodings import decode_text
 from kvnode.data.text.yaml_text import load_all
 
 MAX_BYTES: Final = 4 << 20
@@ -25,13 +25,9 @@ def read_document(data: bytes, name: str, *, may_be_empty: bool = False) -> Any:
     if len(data) > MAX_BYTES:
         raise Failed("too_large", f"{name} is larger than {MAX_BYTES >> 20} MiB")
     try:
-        text = data.decode(encoding_of(data[: LONGEST_MARK + 1]))
-        documents = [document for document in load_all(text) if document is not None]
-    except UnicodeDecodeError:
-        raise Failed("bad_file", f"{name} is not UTF-8 text") from None
+        documents = [document for document in load_all(decode_text(data)) if document is not None]
     except (ValueError, RecursionError) as error:
-        hint = "; it contains no-break spaces, which YAML does not treat as spaces" if b"\xc2\xa0" in data else ""
-        raise Failed("bad_file", f"{name}: {error}{hint}") from None
+        raise Failed("bad_file", f"{name}: {error}") from None
     if not documents and may_be_empty:
         return None
     if not documents:

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-import codecs
 import gzip
 import io
 import re
 import zlib
 from collections.abc import Callable, Iterator
 from functools import partial
+from itertools import islice
 from pathlib import Path as FilePath
 from typing import Final
 
 from kvagents.series.formats import Hints, Row, hass, influx_csv, line_protocol, table
-from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.encodings import START_BYTES, NotText, decode_export, encoding_of
 
 LONGEST_LINE: Final = 100_000
+_BLOCK_LINES: Final = 100
+_RAW: Final = "surrogateescape"
 
 
 def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], bool] = lambda _: True) -> Iterator[Row]:
@@ -29,13 +31,10 @@ def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], bool] = lamb
             raise ValueError("this is a spreadsheet or an archive; save it as CSV")
         else:
             yield from (row for row in _read_text(file, start.startswith(b"\x1f\x8b"), hints) if wanted(row.name))
+    except UnicodeDecodeError as error:
+        raise NotText(f"not {error.encoding.upper()} text; save it as UTF-8") from None
     except (OSError, EOFError, zlib.error) as error:
         raise ValueError(getattr(error, "strerror", None) or str(error)) from None
-
-
-def _encoding(start: bytes) -> str:
-    """Detect the encoding. Some grid operators save UTF-16 without a byte order mark."""
-    return "utf-16-le" if re.fullmatch(rb"([^\0]\0){4}", start) else encoding_of(start)
 
 
 def _read_text(file: FilePath, is_compressed: bool, hints: Hints) -> Iterator[Row]:
@@ -43,20 +42,16 @@ def _read_text(file: FilePath, is_compressed: bool, hints: Hints) -> Iterator[Ro
         return gzip.GzipFile(file) if is_compressed else file.open("rb")
 
     with binary() as raw:
-        encoding = _encoding(raw.read(8))
-        raw.seek(0)
-        try:
-            for _ in codecs.iterdecode(iter(partial(raw.read, 1 << 20), b""), encoding):
-                pass
-        except UnicodeDecodeError:
-            encoding = "cp1252"
+        encoding = encoding_of(raw.read(START_BYTES))
 
     def lines() -> Iterator[str]:
-        with io.TextIOWrapper(binary(), encoding, newline="") as text:
-            while line := text.readline(LONGEST_LINE + 1):
-                if len(line) > LONGEST_LINE:
+        """Decode a few lines at a time, since a history may be larger than the memory."""
+        with io.TextIOWrapper(binary(), encoding, _RAW, newline="") as text:
+            undecoded = iter(partial(text.readline, LONGEST_LINE + 1), "")
+            while block := list(islice(undecoded, _BLOCK_LINES)):
+                if max(map(len, block)) > LONGEST_LINE:
                     raise ValueError(f"a line is longer than {LONGEST_LINE} characters")
-                yield line
+                yield from io.StringIO(decode_export("".join(block).encode(errors=_RAW)).text, newline="")
 
     first = next((line for line in map(str.strip, lines()) if line and not line.startswith(("#", '"#', "CREATE "))), "")
     if re.match(r'\{|\[\s*([{"]|$)', first):

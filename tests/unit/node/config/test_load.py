@@ -229,7 +229,7 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     assert errors_of(tmp_path)[0].endswith("expected a readable file: Is a directory")
     binary = tmp_path / "latin"
     binary.write_bytes(b"name: a\ndata: \xe4\n")
-    assert errors_of(binary) == ["2: expected UTF-8 text"]
+    assert errors_of(binary) == ["2: not UTF-8 text; save it as UTF-8"]
     binary.write_bytes(b"#" * ((1 << 20) + 1))
     assert errors_of(binary) == ["expected a file of at most 1048576 bytes"]
 
