@@ -18,7 +18,6 @@ All times are in seconds.
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -98,14 +97,6 @@ def _system_awaits_server() -> bool:
 
 def _system_lacks_source() -> bool:
     return system_time_source() is TimeSource.NONE
-
-
-def timesyncd_is_waiting(uptime_s: float, folder: str = "/run/systemd/timesync") -> bool:
-    """Return True if systemd-timesyncd has had no answer since a recent boot.
-
-    :func:`kvnode.data.system.time_source.time_source` also knows other time services.
-    """
-    return uptime_s < SERVER_WAIT_S and os.path.isdir(folder) and not os.path.exists(f"{folder}/synchronized")
 
 
 def suspension_meter(measure: Callable[[], float]) -> Callable[[], float]:

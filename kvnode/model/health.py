@@ -22,7 +22,6 @@ STALE_FILES: Final = "stale_files"
 """The key at ``@.house.hosts.HOST`` that says that the host's own files differ from those of the last apply."""
 OWN_MACHINE: Final = "to keep such a program running, move it to a separate machine"
 REPORT_EVERY_S: Final = 60.0
-OVERDUE_S: Final = 2.5 * REPORT_EVERY_S
 
 
 class ProgramHealth(msgspec.Struct, frozen=True):

@@ -7,15 +7,13 @@ installs the codec. OpenSSL works on memory buffers here, so the event loop's ow
 from __future__ import annotations
 
 import ssl
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import Final
 
 import anyio
 
 from .address import Address
-from .base import MAX_CONNECTIONS, Handler, Listener, Transport
-from .connection import Codec, Connection, ConnectionClosed, DialFailed
+from .base import MAX_CONNECTIONS, Handler, Listener
+from .connection import Codec, Connection, ConnectionClosed
 
 FIRST_BYTE: Final = 0x16
 """The first byte of a TLS connection. An unencrypted one starts with 0, the high byte of its first frame's length."""
@@ -103,29 +101,6 @@ async def start_tls(
     await connection.drained(0)  # queued handshake bytes must not pass through the codec
     connection.protect(codec)
     return codec.object
-
-
-class TlsTransport:
-    """A wrapper that encrypts all of another transport's connections from the first byte."""
-
-    def __init__(self, inner: Transport, *, dialler: ssl.SSLContext, acceptor: ssl.SSLContext) -> None:
-        self._inner: Final = inner
-        self._dialler: Final = dialler
-        self._acceptor: Final = acceptor
-
-    @asynccontextmanager
-    async def dial(self, address: Address) -> AsyncIterator[Connection]:
-        """See :meth:`Transport.dial`."""
-        async with self._inner.dial(address) as connection:
-            try:
-                await start_tls(connection, self._dialler, server=False)
-            except ConnectionClosed as error:
-                raise DialFailed(f"{address}: {error}") from None
-            yield connection
-
-    async def listen(self, address: Address) -> TlsListener:
-        """See :meth:`Transport.listen`."""
-        return TlsListener(await self._inner.listen(address), self._acceptor)
 
 
 class TlsListener:

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from kvagents.framework.running.rights import rights_from
+from kvagents.framework.running.rights import Rules, grants_of, rights_from
 from kvagents.hass.devices import devices_of
 from kvagents.hass.values import read_values
 from kvagents.homekit.selection import Spec, select
@@ -18,7 +18,6 @@ from kvhouse.files.folder import merge
 from kvhouse.planning import roster
 from kvhouse.planning.checks import Checked, check
 from kvhouse.planning.device_checks import index_of
-from kvhouse.planning.grants import wanted_grants
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path, Pattern
 from kvnode.model.device_model import find_devices
@@ -31,6 +30,10 @@ CONTACT = "{kind: open, knx: {address: 1/0/1}}"
 PARTS = (f"home.west.relay: {{{RELAY}}}", f"home.west.reed: {CONTACT}")
 DOOR = ("home.west: {type: door}", *PARTS)
 LAMP = "home.west.lamp: {kind: light, set: true, knx: {address: 1/0/2}}"
+
+
+def broker_rules(house: Checked) -> Rules:
+    return grants_of(house.survey, house.house.agents, house.survey.uses)["mqtt-house"]
 
 
 def checked(*values: str, rules: str = "{}") -> Checked:
@@ -84,11 +87,11 @@ def test_a_declared_door_keeps_its_id_in_home_assistant() -> None:
 
 
 def test_the_agent_of_the_relay_gets_the_rights_for_its_door() -> None:
-    rights = rights_from(wanted_grants(checked(*DOOR))["mqtt-house"])
+    rights = rights_from(broker_rules(checked(*DOOR)))
     assert rights.may(P("home.west.position.set"), "write")
     assert rights.may(P("home.west.reed"), "read")
     assert not rights.may(P("home.west.reed"), "write")
-    assert rights_from(wanted_grants(checked(*DOOR[:2]))["mqtt-house"]).may(P("@.about.home.west"), "read")
+    assert rights_from(broker_rules(checked(*DOOR[:2]))).may(P("@.about.home.west"), "read")
 
 
 @pytest.mark.parametrize(

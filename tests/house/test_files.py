@@ -8,7 +8,7 @@ from pathlib import Path as FilePath
 import jsonschema
 import pytest
 
-from kvagents.framework.running.rights import MAX_BYTES, orphaned
+from kvagents.framework.running.rights import MAX_BYTES, grants_of, orphaned
 from kvhouse.commands.backup import _restore
 from kvhouse.editing.renaming import Rename, with_keys
 from kvhouse.files.compiling import compile_house
@@ -18,7 +18,6 @@ from kvhouse.files.folder import merge
 from kvhouse.files.schema import house_schema
 from kvhouse.host.hosts import Layout, Settings, lineup
 from kvhouse.host.lineup import Request
-from kvhouse.planning import grants
 from kvhouse.planning.applying import entry_writes, load, make_plan
 from kvhouse.planning.changes import compare
 from kvhouse.planning.checks import check
@@ -36,6 +35,10 @@ from kvnode.service.install import Places
 FIXTURE = FilePath(__file__).parents[1] / "fixtures/house-1"
 TEXT = (FIXTURE / "house.yaml").read_text(encoding="utf-8")
 P = Path.parse
+
+
+def wanted_grants(house):
+    return grants_of(house.survey, house.house.agents, house.survey.uses)
 
 
 def checked(text: str):
@@ -131,7 +134,7 @@ def writes(rules: list, path: str) -> bool:
 
 
 def test_an_agent_may_write_what_its_role_and_its_entries_allow() -> None:
-    rights = grants.wanted_grants(checked(TEXT))
+    rights = wanted_grants(checked(TEXT))
     assert writes(rights["rules-house"], "home.hall.lamp.set")
     assert writes(rights["rules-house"], "garden.pump.set")
     assert writes(rights["knx-house"], "home.hall.lamp")
@@ -144,7 +147,7 @@ def test_an_agent_may_write_what_its_role_and_its_entries_allow() -> None:
 
 def test_the_hold_of_a_removed_safety_rule_is_found() -> None:
     safe = TEXT.replace("    else: {lamp: false}\n", "    level: safety\n")
-    held, wanted = (grants.wanted_grants(checked(text)) for text in (safe, TEXT))
+    held, wanted = (wanted_grants(checked(text)) for text in (safe, TEXT))
     holds = [P("@.holds.home.hall.lamp.set.hall"), P("@.holds.home.pump.set.other")]
     assert orphaned(holds, held, wanted) == holds[:1]
     assert orphaned(holds, held, held) == []
@@ -161,7 +164,7 @@ def test_an_agent_that_rewrites_its_entry_does_not_stop_the_removal(writer: str,
 
 def test_the_rights_for_many_values_fit_a_statement() -> None:
     lamps = [f"  home.lamps.n{n}: {{kind: light, set: true, knx: {{address: 1/1/{n}}}}}\n" for n in range(250)]
-    rules = grants.wanted_grants(checked("agents:\n  knx: {host: knx.lan}\nvalues:\n" + "".join(lamps)))["knx-house"]
+    rules = wanted_grants(checked("agents:\n  knx: {host: knx.lan}\nvalues:\n" + "".join(lamps)))["knx-house"]
     assert len(json.dumps(rules)) <= MAX_BYTES
     assert writes(rules, "home.lamps.n249")
     assert not writes(rules, "home.door")

@@ -144,12 +144,6 @@ def shown_part(device: Device) -> Part | None:
     return (device.part("contact") if is_trigger else None) or device.main
 
 
-def commanded_part(device: Device, value: Any) -> Part | None:
-    """Return the part that takes a command for the whole device, or None unless there is exactly one."""
-    parts = commanded_parts(device, value)
-    return parts[0] if len(parts) == 1 else None
-
-
 def commanded_parts(device: Device, value: Any, mode: object = None) -> list[Part]:
     """Return the parts that a command for the whole device may be meant for. `value` is None if it is not known yet."""
     main = device.main

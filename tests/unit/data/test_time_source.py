@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from kvnode.data import clock
-from kvnode.data.clock import timesyncd_is_waiting
 from kvnode.data.system.time_source import UNSYNCHRONIZED_ERROR_US, TimeSource, kernel_max_error_us, time_source
 
 NOW_S = 1_800_000_000
@@ -46,11 +45,3 @@ def test_only_a_fresh_boot_without_a_source_waits(uptime_s, source, monkeypatch)
     monkeypatch.setattr(clock, "_system_uptime", lambda: uptime_s)
     monkeypatch.setattr(clock, "system_time_source", lambda: source)
     assert clock.SYSTEM.awaits_server() == (uptime_s == 30 and source is TimeSource.NONE)
-
-
-def test_timesyncd_is_waiting_only_between_a_boot_and_its_first_answer(tmp_path):
-    assert timesyncd_is_waiting(10, str(tmp_path))
-    assert not timesyncd_is_waiting(3600, str(tmp_path))
-    assert not timesyncd_is_waiting(10, str(tmp_path / "absent"))
-    (tmp_path / "synchronized").touch()
-    assert not timesyncd_is_waiting(10, str(tmp_path))
