@@ -33,8 +33,8 @@ def login_of(entries: Mapping[Path, Any], folder: FilePath) -> Login | None:
 async def running_automations(login: Login, rules: Sequence[Path]) -> dict[Path, str]:
     """Return the automation from which each rule has its name, as far as there is one and it is on."""
     # These need the extra "rules", and kv apply imports this module for any house.
+    from kvagents.framework.toolbox.text import slug
     from kvagents.rules.home_assistant.automation import MAX_NAME
-    from kvagents.rules.home_assistant.entities import slug
 
     async with connected(login) as api:
         states = await api.ask("get_states")

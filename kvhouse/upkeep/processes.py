@@ -13,6 +13,8 @@ from typing import Final
 
 import msgspec
 
+from kvnode.data.system.private_files import replace_file
+
 SETTLED_S: Final = 30.0
 """A restarted program counts as sound once it has run for this long."""
 SUPERVISED: Final = ".processes.json"
@@ -49,11 +51,8 @@ def ending(status: int, reason: str = "") -> str:
 
 def save(socket: str, suffix: str, processes: Mapping[str, Process]) -> None:
     """Replace a file. It is not synced, and a full disk is left for the node to report."""
-    file = _file(socket, suffix)
-    new = file.with_suffix(".new")
     with suppress(OSError):
-        new.write_bytes(msgspec.json.encode(processes))
-        new.replace(file)
+        replace_file(_file(socket, suffix), msgspec.json.encode(processes), mode=0o644, is_synced=False)
 
 
 def load(socket: str, suffix: str) -> dict[str, Process]:

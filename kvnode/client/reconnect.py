@@ -14,6 +14,7 @@ import msgspec
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, decode_answer, framed
 from kvnode.codec.framing import FrameDecoder, FrameError
+from kvnode.data.system.backoff import backoff_s
 from kvnode.transport.address import Address
 from kvnode.transport.base import Transport
 from kvnode.transport.connection import Connection, ConnectionClosed, DialFailed
@@ -129,19 +130,20 @@ class Reconnect:
     async def _keep_connected(self) -> None:
         session, options = self._session, self._session.options
         at = 0
-        delay = options.backoff_first
+        retries = 0
         while True:
             before = session.connections
             await self._connect(self._addresses[at])
             if session.connections > before:  # it was connected, so try the same address first
-                delay = options.backoff_first
+                retries = 0
             else:
                 at = (at + 1) % len(self._addresses)
                 if at == 0:
                     session.all_tried()
             if session.connections > before or at == 0:
+                delay = backoff_s(retries, options.backoff_first, options.backoff_most)
                 await anyio.sleep(delay * (1 + self._random()) / 2)
-                delay = min(2 * delay, options.backoff_most)
+                retries += 1
 
     async def _connect(self, address: Address) -> None:
         """Dial, and serve the connection until it ends."""

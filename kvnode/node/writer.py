@@ -26,6 +26,7 @@ import anyio.lowlevel
 from msgspec.structs import replace
 
 from kvnode.core.effects import Persist
+from kvnode.data.system.backoff import backoff_s
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.store.base import Batch, Store, StoreError, size_of
 from kvnode.transport.callbacks import Callback, callback
@@ -247,7 +248,7 @@ class Writer:
             self._worker.close()
 
     async def _run(self) -> None:
-        delay = RETRY_FIRST_S
+        retries = 0
         while self._pending or self._jobs or not self._ending:
             sound = not self._pending or self._commits_inline or await self._commit()
             if self._jobs:
@@ -255,10 +256,10 @@ class Writer:
             elif not sound and self._ending:
                 return
             elif not sound:
-                await self._pause(delay)
-                delay = min(2 * delay, RETRY_MOST_S)
+                await self._pause(backoff_s(retries, RETRY_FIRST_S, RETRY_MOST_S))
+                retries += 1
             else:
-                delay = RETRY_FIRST_S
+                retries = 0
                 await self._wait_for_work()
 
     def end(self) -> None:

@@ -10,6 +10,7 @@ from typing import Final
 from kvagents.framework import Failed
 from kvagents.inv.formats import dnsmasq, hosts
 from kvagents.inv.model import Inventory
+from kvnode.data.system.private_files import replace_file
 
 FILE: Final = "kvnode"
 HEADER: Final = "# Written by the inv agent of kvnode. Use `kv inv` to make changes.\n"
@@ -19,14 +20,8 @@ def _replace(file: Path, text: str) -> bool:
     """Replace a file if it differs. Returns whether it lost a line."""
     old = file.read_text("ascii", "replace") if file.exists() else ""
     if old != text:
-        hidden = file.with_name(f".{file.name}")  # dnsmasq ignores dot files
-        hidden.unlink(missing_ok=True)
-        with hidden.open("x", encoding="ascii") as out:
-            os.fchmod(out.fileno(), 0o644)  # dnsmasq reads it after dropping its privileges
-            out.write(text)
-            out.flush()
-            os.fsync(out.fileno())
-        hidden.replace(file)
+        # dnsmasq reads it after dropping its privileges, and ignores the hidden file that precedes it.
+        replace_file(file, text.encode("ascii"), mode=0o644)
     return not set(old.splitlines()) <= set(text.splitlines())
 
 

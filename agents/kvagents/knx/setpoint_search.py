@@ -26,6 +26,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final, Protocol
 
+from kvagents.framework.control import clamp
+
 RESOLUTION_K: Final = 0.045
 """The type 9.001 cannot tell room temperatures apart that are closer than this."""
 ROUNDING_K: Final = 0.5
@@ -189,11 +191,11 @@ class SetpointSearch:
             return self._position + math.copysign(1, error_k)
         lowest = self._assumptions.min_shift_k / self._gain
         highest = self._assumptions.max_shift_k / self._gain
-        target = _clamp(self._position + error_k / self._gain, lowest, highest)
-        distance = _clamp(target - self._position, -stride, stride)
+        target = clamp(self._position + error_k / self._gain, lowest, highest)
+        distance = clamp(target - self._position, -stride, stride)
         if self._control.is_stepped:
             steps = round(round(distance, 1))  # halfway between two steps, it stays
-            return _clamp(self._position + steps, -MAX_COUNT, MAX_COUNT)
+            return clamp(self._position + steps, -MAX_COUNT, MAX_COUNT)
         return round(self._position + distance, 2)
 
     async def _move(self, target: float) -> bool:
@@ -262,7 +264,3 @@ class SetpointSearch:
                 await self._approach(self._start)
         elif self._written != (likely_origin := self._assumptions.last_position or 0.0):
             await self._turn(likely_origin, expects_change=False)
-
-
-def _clamp(value: float, lowest: float, highest: float) -> float:
-    return min(max(value, lowest), highest)

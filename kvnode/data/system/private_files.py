@@ -59,7 +59,7 @@ def write_private(path: Path, data: bytes) -> None:
 
     If several processes write at once, the content of one of them remains.
     """
-    _replace(path, data, None, keep_mode=False)
+    replace_file(path, data)
 
 
 def rewrite(path: Path, data: bytes, *, keep_mode: bool = False) -> None:
@@ -67,21 +67,31 @@ def rewrite(path: Path, data: bytes, *, keep_mode: bool = False) -> None:
 
     An existing file keeps its owner when root writes it. With `keep_mode`, it also keeps its permissions.
     """
-    _replace(path, data, path.stat() if path.exists() else None, keep_mode=keep_mode)
+    old = path.stat() if path.exists() else None
+    owner = (old.st_uid, old.st_gid) if old else None
+    replace_file(path, data, mode=old.st_mode & 0o777 if old and keep_mode else None, owner=owner)
 
 
-def _replace(path: Path, data: bytes, old: os.stat_result | None, *, keep_mode: bool) -> None:
+def replace_file(
+    path: Path, data: bytes, *, mode: int | None = None, owner: tuple[int, int] | None = None, is_synced: bool = True
+) -> None:
+    """Replace a file atomically, by way of a hidden one beside it. Raises OSError.
+
+    Without `mode`, it is private. `owner` is the user and group that root gives it to, instead of the folder's.
+    """
     new = path.with_name(f".{path.name}.{os.urandom(8).hex()}")
     try:
         with os.fdopen(new_file(str(new)), "wb") as file:
-            if old and os.geteuid() == 0:
-                os.fchown(file.fileno(), old.st_uid, old.st_gid)
-            if old and keep_mode:
-                os.fchmod(file.fileno(), old.st_mode & 0o777)
+            if owner and os.geteuid() == 0:
+                os.fchown(file.fileno(), *owner)
+            if mode is not None:
+                os.fchmod(file.fileno(), mode)
             file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
+            if is_synced:
+                file.flush()
+                os.fsync(file.fileno())
         new.replace(path)
     finally:
         new.unlink(missing_ok=True)
-    sync_directory(str(path.parent))
+    if is_synced:
+        sync_directory(str(path.parent))

@@ -89,3 +89,11 @@ def short_duration(seconds: float) -> str:
         if seconds >= size:
             return f"{int(seconds // size)} {unit}"
     return f"{int(seconds)} s"
+
+
+def exact_duration(seconds: float) -> str:
+    """Format a duration for a file, in the largest unit up to hours that needs no fraction."""
+    for unit, size in (("h", _HOUR_S), ("min", _MINUTE_S)):
+        if seconds and seconds % size == 0:
+            return f"{int(seconds // size)} {unit}"
+    return f"{seconds:.12g} s"

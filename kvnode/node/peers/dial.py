@@ -13,6 +13,7 @@ from typing import Final
 
 import anyio
 
+from kvnode.data.system.backoff import backoff_s
 from kvnode.transport.address import Address
 from kvnode.transport.connection import DialFailed
 
@@ -95,7 +96,7 @@ class Backoff:
     def failed(self, now_s: float) -> float:
         """Return the seconds to wait after a failed attempt or short-lived link: 50 to 100% of the nominal delay."""
         limits, away_s = self._limits, self._away_s(now_s)
-        step = min(max(limits.first_s * 2.0 ** min(self._flaps, 30), away_s * limits.share), limits.most_s)
+        step = max(backoff_s(self._flaps, limits.first_s, limits.most_s), min(away_s * limits.share, limits.most_s))
         return step * (0.5 + self._random() / 2)
 
     def lost(self, up_for_s: float, now_s: float, *, yielding: bool) -> float:

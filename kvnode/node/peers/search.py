@@ -23,6 +23,7 @@ from anyio.abc import TaskGroup
 
 from kvnode.core.replica import Replica
 from kvnode.core.system import SYSTEM, flagged, maps_in
+from kvnode.data.system.backoff import backoff_s
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.transport.address import Address
 from kvnode.transport.connection import DialFailed
@@ -124,15 +125,16 @@ class Search:
         async with anyio.create_task_group() as tasks:
             if self._network is not None:
                 tasks.start_soon(self._network.announce)
-            pause_s = self._limits.search_after_s
+            retries = 0
             while missing := self._missing():
                 own_hosts = self._own_hosts()
                 await self._run_round(missing, dialling)
+                pause_s = backoff_s(retries, self._limits.search_after_s, self._limits.search_most_s)
                 await self._pause(pause_s, missing, own_hosts)
                 if self._has_news(missing, own_hosts):
-                    pause_s = self._limits.search_after_s
+                    retries = 0
                 else:
-                    pause_s = min(2 * pause_s, self._limits.search_most_s)
+                    retries += 1
             tasks.cancel_scope.cancel()
         self.failures.clear()
 

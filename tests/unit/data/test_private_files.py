@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.data.system.private_files import rewrite, write_private
+from kvnode.data.system.private_files import replace_file, rewrite, write_private
 
 
 @pytest.mark.parametrize(("keep_mode", "mode"), [(False, 0o600), (True, 0o640)])
@@ -35,3 +35,12 @@ def test_a_failed_rewrite_leaves_no_temporary_file(tmp_path: Path):
     with pytest.raises(IsADirectoryError):
         rewrite(tmp_path / "users", b"new")
     assert [path.name for path in tmp_path.iterdir()] == ["users"]
+
+
+def test_a_file_can_be_public_and_spare_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    synced: list[int] = []
+    monkeypatch.setattr(os, "fsync", synced.append)
+    replace_file(tmp_path / "f", b"new", mode=0o644, is_synced=False)
+    assert (tmp_path / "f").read_bytes() == b"new"
+    assert (tmp_path / "f").stat().st_mode & 0o777 == 0o644
+    assert not synced

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from kvnode.data.text.times import DurationError, aware_time, parse_duration
+from kvnode.data.text.times import DurationError, aware_time, exact_duration, parse_duration
 
 
 @pytest.mark.parametrize(
@@ -52,3 +52,11 @@ def test_only_times_with_an_offset_are_aware():
     noon = datetime(2026, 1, 2, 12, tzinfo=UTC)
     assert aware_time(noon) == aware_time("2026-01-02T13:00+01:00") == noon
     assert not any(map(aware_time, ("2026-01-02T12:00", noon.replace(tzinfo=None), "noon", 12, None)))
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"), [(0, "0 s"), (0.25, "0.25 s"), (90, "90 s"), (5400.0, "90 min"), (172_800, "48 h")]
+)
+def test_an_exact_duration_reads_back_the_same(seconds, text):
+    assert exact_duration(seconds) == text
+    assert parse_duration(text) == seconds

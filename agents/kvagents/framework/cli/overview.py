@@ -15,6 +15,7 @@ from kvnode.client import Client, Reading
 from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.text.times import short_duration
 from kvnode.model.points import Points
 from kvnode.model.quality import AgentStatus, judge
 from kvnode.model.sources import STATUS, Source, is_device_status, state_of
@@ -104,8 +105,4 @@ async def read_status(client: Client, only: Path = ROOT) -> Overview:
 def _ago(time: Any, now: datetime) -> str:
     if not isinstance(time, datetime):
         return "-"
-    seconds = max(int((now - time).total_seconds()), 0)
-    for unit, size in (("d", 86_400), ("h", 3_600), ("min", 60)):
-        if seconds >= size:
-            return f"{seconds // size} {unit} ago"
-    return f"{seconds} s ago"
+    return f"{short_duration(max((now - time).total_seconds(), 0))} ago"

@@ -103,6 +103,7 @@ def _round(value: float, digits: int = 0) -> float:
 
 
 def _clamp(value: float, low: float, high: float) -> float:
+    """Limit a number. Unlike in a controller, `low` wins if the limits cross: a rule may compute either."""
     return max(low, min(high, value))
 
 

@@ -24,7 +24,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from kvnode.data.system.private_files import sync_directory
+from kvnode.data.system.private_files import replace_file, sync_directory
 
 SEGMENT_BYTES: Final = 1 << 20
 MAX_RECORD_BYTES: Final = 16 << 20
@@ -93,10 +93,7 @@ class Spool:
         for segment in self._segments:
             if confirmed := self._pending(segment)[:count]:
                 self._first, count = confirmed.stop, count - len(confirmed)
-        temporary = self._folder / f"{_CONFIRMED}.new"
-        with temporary.open("w", encoding="ascii") as file:
-            file.write(f"{self._first}\n")
-        temporary.replace(self._folder / _CONFIRMED)
+        replace_file(self._folder / _CONFIRMED, f"{self._first}\n".encode(), is_synced=False)
         self._remove_confirmed()
 
     # -- files -------------------------------------------------------------------------------------------------

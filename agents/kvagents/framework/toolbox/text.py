@@ -1,6 +1,9 @@
-"""Removes control characters from text that comes from outside, so that it cannot steer a terminal. Pure."""
+"""Reduces text from outside to one line for a message, or to a name for a path. Pure."""
 
 from __future__ import annotations
+
+import re
+import unicodedata
 
 
 def printable(text: str, replacement: str = "") -> str:
@@ -11,3 +14,13 @@ def printable(text: str, replacement: str = "") -> str:
 def one_line(text: str) -> str:
     """Join the printable words of `text` with single spaces."""
     return " ".join(printable(text, " ").split())
+
+
+def underscored(text: str) -> str:
+    """Join the letters and digits of `text` with single underscores. Stored paths depend on the exact result."""
+    return re.sub(r"[\W_]+", "_", text).strip("_")
+
+
+def slug(text: str) -> str:
+    """Turn a title into lower case words, joined by underscores. Stored paths depend on the exact result."""
+    return underscored(unicodedata.normalize("NFKC", text).lower())

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
@@ -14,6 +12,7 @@ from kvagents.framework import Failed, as_path
 from kvagents.framework.planning.fade import FADE
 from kvagents.framework.toolbox.adoption import free_path
 from kvagents.framework.toolbox.moved_in import HOME, MAIN_BELOW, attribute_of, entity_path, trigger_name
+from kvagents.framework.toolbox.text import slug
 from kvagents.hass.adopted.parts import (
     PARTS,
     STATE,
@@ -85,11 +84,6 @@ def entities_of(states: Mapping[str, EntityState], *registries: Sequence[Mapping
         area = areas.get(own.get("area_id") or device.get("area_id") or parent.get("area_id"), {})
         found.append(Entity(name, state, own, device, area))
     return found
-
-
-def slug(text: str) -> str:
-    """Return lower case words, joined by underscores."""
-    return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFKC", text).lower()).strip("_")
 
 
 def choose(

@@ -10,6 +10,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import Console, command
 from kvagents.framework.cli.listing import Rows, listing
 from kvnode.core.path import Path
+from kvnode.data.text.times import short_duration
 
 BROKERS: Final = Path(("@", "mqtt", "brokers"))
 WAIT_S: Final = 3.0
@@ -47,7 +48,7 @@ async def _rows(console: Console, call: str) -> list[dict[str, Any]]:
         "USER": lambda row: row["user"] or "-",
         "ADDRESS": "address",
         "MQTT": "protocol",
-        "FOR": lambda row: _duration(row["since_s"]),
+        "FOR": lambda row: short_duration(row["since_s"]),
         "FILTERS": "subscriptions",
         "WAITING": "waiting",
         "DROPPED": "dropped",
@@ -65,7 +66,7 @@ async def sessions(console: Console) -> Rows:
     """List the sessions on all hosts, including those of offline clients, with the number of queued messages."""
     shown = []
     for row in await _rows(console, "sessions"):
-        left = "connected" if row["connected"] else _duration(row["ends_s"] or 0)
+        left = "connected" if row["connected"] else short_duration(row["ends_s"] or 0)
         filters = ", ".join(row["filters"][:3]) + (" ..." if len(row["filters"]) > 3 else "")
         shown.append(((row["client"], row["host"], left, row["waiting"], filters or "-"), row))
     return shown
@@ -79,10 +80,3 @@ async def kick(console: Console, client: str) -> int:
     rows = [{"client": client, "host": host} for host, parts in found.items() if any(parts)]
     console.show({"CLIENT": "client", "HOST": "host"}, rows, empty=f"no host has a client {client}")
     return 0 if rows else 1
-
-
-def _duration(seconds: int) -> str:
-    for unit, size in (("d", 86_400), ("h", 3_600), ("min", 60)):
-        if seconds >= 2 * size:
-            return f"{seconds // size} {unit}"
-    return f"{seconds} s"

@@ -8,11 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from kvagents.framework.toolbox.text import slug
 from kvagents.rules.home_assistant.actions import SCRIPTS, Branch, Item, flattened, script_definition, sequence, waits
 from kvagents.rules.home_assistant.blueprints import expanded
 from kvagents.rules.home_assistant.conditions import all_hold
 from kvagents.rules.home_assistant.definitions import Definitions, object_id, sections
-from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug, words_in
+from kvagents.rules.home_assistant.entities import Entities, entity_ids, words_in
 from kvagents.rules.home_assistant.heads import Cause, Way, rule_of
 from kvagents.rules.home_assistant.logic import FALSE, TRUE, words_of
 from kvagents.rules.home_assistant.scope import RELAYS, Computed, Extras, Scope

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+from kvagents.framework.toolbox.text import slug
 from kvagents.rules.home_assistant.devices import state_block
-from kvagents.rules.home_assistant.entities import slug
 from kvagents.rules.home_assistant.logic import (
     DARK,
     FALSE,
@@ -25,7 +25,6 @@ from kvagents.rules.home_assistant.scope import Scope
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
     blocks,
-    duration,
     is_number,
     is_template,
     listed,
@@ -35,6 +34,7 @@ from kvagents.rules.home_assistant.syntax import (
     time_of_day,
 )
 from kvagents.rules.home_assistant.templates import constant, template_number, template_test
+from kvnode.data.text.times import exact_duration
 
 _SINCE: Final = {"sunrise": f"hour >= 12 or not {DARK}", "sunset": f"hour >= 12 and {DARK}"}
 
@@ -104,8 +104,8 @@ def _has_lasted(entity: str, test: str, hold_s: float, scope: Scope) -> str:
     """Build the test that a state which holds now has held for some time."""
     names = list(scope.entities.paths_in(test))
     if len(names) == 1 and not re.search(r"[<>]|known\(", test):  # any change of the value ends the state
-        return f"since({names[0]}) >= {duration(hold_s)}"
-    cause = {"while": test, "for": duration(max(hold_s - scope.lead_s, 0))}
+        return f"since({names[0]}) >= {exact_duration(hold_s)}"
+    cause = {"while": test, "for": exact_duration(max(hold_s - scope.lead_s, 0))}
     return scope.flag(scope.helper(slug(entity.partition(".")[2]), cause), cause)
 
 
@@ -125,7 +125,7 @@ def _time(block: Mapping[str, Any]) -> str:
 
 def solar_time(event: Any, offset_s: float) -> str:
     """Format a time such as ``sunset - 20 min``."""
-    return f"{event} {'-' if offset_s < 0 else '+'} {duration(abs(offset_s))}" if offset_s else str(event)
+    return f"{event} {'-' if offset_s < 0 else '+'} {exact_duration(abs(offset_s))}" if offset_s else str(event)
 
 
 def _sun(block: Mapping[str, Any], scope: Scope) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.framework.toolbox.text import underscored
 from kvagents.rules.home_assistant.schedules import has_data, week_of
 from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, listed, number
 
@@ -187,4 +188,4 @@ def object_id(name: Any) -> str:
     """Return the id that Home Assistant derives from a name. It transliterates other scripts, which stay here."""
     letters = unicodedata.normalize("NFKD", str(name)).casefold().translate(_LETTERS)
     plain = re.sub(r"(?<=[a-z])[\u0300-\u036f]+", "", letters)
-    return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFC", plain)).strip("_")[:200] or "unknown"
+    return underscored(unicodedata.normalize("NFC", plain))[:200] or "unknown"

@@ -7,8 +7,9 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.logic import as_number
 from kvagents.rules.home_assistant.scope import Computed, Scope
-from kvagents.rules.home_assistant.syntax import UNITS_S, Unsupported, duration, number, only, seconds
+from kvagents.rules.home_assistant.syntax import UNITS_S, Unsupported, number, only, seconds
 from kvagents.rules.home_assistant.templates import rendered
+from kvnode.data.text.times import exact_duration
 
 _PART: Final = r"(?:0*(\d+)|\{\{ (int\([^{}]*\)) \}\})"
 _CLOCK: Final = re.compile(rf"{_PART}:{_PART}(?::{_PART})?")
@@ -41,4 +42,4 @@ def _amount(value: Any, scope: Scope) -> float | str:
 
 def as_delay(length: float | str) -> str:
     """Write the result of :func:`length_of` as a step."""
-    return "{{ " + length + " }} s" if isinstance(length, str) else duration(length)
+    return "{{ " + length + " }} s" if isinstance(length, str) else exact_duration(length)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import keyword
 import re
-import unicodedata
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -12,6 +11,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem, Config, read_path
 from kvagents.framework.planning.expression import FUNCTIONS
 from kvagents.framework.toolbox.moved_in import HOME, entity_path, part_of
+from kvagents.framework.toolbox.text import slug
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal, shown
 from kvagents.rules.parsing import recent
@@ -28,11 +28,6 @@ _QUOTED: Final = re.compile(r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\"""")
 _RESERVED: Final = {*OWN_NAMES, CAUSE, *UNANSWERED, *FUNCTIONS, *recent.FUNCTIONS}
 _DOMAINS: Final = ("binary_sensor", "button", "cover", "fan", "light", "lock", "siren", "switch", "valve")
 """Elements of a path that say what its point is."""
-
-
-def slug(text: str) -> str:
-    """Lower case words, joined by underscores."""
-    return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFKC", text).lower()).strip("_")
 
 
 def words_in(expression: str) -> list[str]:

@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, names_in
-from kvagents.rules.home_assistant.entities import Entities, slug
+from kvagents.framework.toolbox.text import slug
+from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.logic import TRUE, all_of, any_of, tolerant
 from kvagents.rules.home_assistant.syntax import Unsupported
 from kvnode.core.path import Path

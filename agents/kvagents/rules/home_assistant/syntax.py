@@ -138,14 +138,6 @@ def seconds(value: Any) -> float:
     return number(value)
 
 
-def duration(length_s: float) -> str:
-    """Format seconds as a duration of the rule language."""
-    for unit, size in (("h", 3600), ("min", 60)):
-        if length_s and length_s % size == 0:
-            return f"{int(length_s // size)} {unit}"
-    return f"{length_s:.12g} s"
-
-
 def time_of_day(value: Any) -> tuple[int, int, int]:
     """Hour, minute and second."""
     found = _CLOCK.fullmatch(str(value))

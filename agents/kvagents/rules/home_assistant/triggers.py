@@ -38,7 +38,6 @@ from kvagents.rules.home_assistant.logic import (
 from kvagents.rules.home_assistant.scope import RELAYS, Computed, Scope
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
-    duration,
     is_number,
     listed,
     mapping,
@@ -47,6 +46,7 @@ from kvagents.rules.home_assistant.syntax import (
     time_of_day,
 )
 from kvagents.rules.home_assistant.templates import PRESENT, constant, template_test
+from kvnode.data.text.times import exact_duration
 
 MAX_TIMES: Final = 100
 """The most times of day that a pattern may be spelled out as."""
@@ -189,7 +189,7 @@ def _pattern(block: Mapping[str, Any]) -> list[Cause]:
     times = list(product(*fields))
     step_s = _DAY_S / len(times)
     if len(times) > 1 and all(h * 3600 + m * 60 + s == n * step_s for n, (h, m, s) in enumerate(times)):
-        return [Cause("at", f"every {duration(step_s)}")]
+        return [Cause("at", f"every {exact_duration(step_s)}")]
     if len(times) > MAX_TIMES:
         raise Unsupported(f"the time pattern is uneven, and has more than {MAX_TIMES} times a day")
     return [Cause("at", _clock(*time)) for time in times]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Failed, values_below
+from kvagents.framework.toolbox.text import underscored
 from kvagents.framework.toolbox.undoing import write_undoably
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.parsing.rule import RULES
@@ -100,8 +100,8 @@ async def _read_house(client: Client) -> _House:
     )
 
 
-def _slug(text: str) -> str:
-    return re.sub(r"[\W_]+", "_", text.lower()).strip("_")[:60] or "new"
+def _new_name(text: str) -> str:
+    return underscored(text.lower())[:60] or "new"
 
 
 async def _create(client: Client, entries: Mapping[Path, Any]) -> list[dict[str, Any]]:
@@ -133,7 +133,7 @@ async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         )
     names = (f"{arguments.get('name', 'Scene')} {number}" for number in count(1))
     name = next(name for name in names if all(device.name != name for device in neighbours))
-    slug = _slug(f"{room} {name}")
+    slug = _new_name(f"{room} {name}")
     button = house.free(Path((neighbours[0].path[0], "scenes")), slug)
     about = {"kind": "button", "name": name, "area": room}
     rule = {"when": str(button), "do": values}
@@ -199,7 +199,7 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         text = week_text(week_of(arguments.get("week"), domain).slots)
     except Misfit as error:
         raise Failed("bad_request", str(error)) from None
-    slug = _slug(" ".join(map(str, device.path[1:])))
+    slug = _new_name(" ".join(map(str, device.path[1:])))
     path = house.free(Path((device.path[0], "weeks")), slug)
     rule: dict[str, Any] = {"when": str(path), "do": {str(part.path): {"expr": "value"}}}
     if "zone" not in house.shared:
@@ -208,7 +208,7 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     entries = {
         ABOUT / path: about | {"initial": text},
         path: text,
-        house.free(house.root, _slug(f"{device.name} week")): rule,
+        house.free(house.root, _new_name(f"{device.name} week")): rule,
     }
     return {"path": str(path), "undo": await _create(client, entries)}
 
@@ -222,7 +222,7 @@ async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     rules = dict(_remote_rules(sender, lamp))
     if not rules:
         raise Failed("bad_request", f"{sender.name} has no keys")
-    entries = {house.root / (_slug(f"{sender.name} {lamp.name} {does}"),): rule for does, rule in rules.items()}
+    entries = {house.root / (_new_name(f"{sender.name} {lamp.name} {does}"),): rule for does, rule in rules.items()}
     if any(path in house.taken for path in entries):
         raise Failed("bad_request", f"{sender.name} controls {lamp.name} already")
     return {"does": list(rules), "undo": await _create(client, entries)}

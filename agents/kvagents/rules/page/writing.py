@@ -17,11 +17,11 @@ from kvagents.rules.page.reading import NAME, UNTIL_ANSWERED, URGENT, outer_word
 from kvagents.rules.page.shapes import Action, Change, Condition, Form
 from kvagents.rules.parsing.rule import CAUSE
 from kvagents.rules.parsing.values import PLACEHOLDER
+from kvnode.data.text.times import exact_duration
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.weeks import days_text
 
 _SIGNS: Final[Mapping[str, Any]] = {"becomes": "==", "rises": ">", "falls": "<"}
-_UNITS: Final = (("h", 3600), ("min", 60))
 
 
 def edited(entry: Mapping[str, Any], before: Form, after: Form) -> dict[str, Any]:
@@ -41,13 +41,6 @@ def edited(entry: Mapping[str, Any], before: Form, after: Form) -> dict[str, Any
     elif entry.get("use"):
         del result["use"]
     return result
-
-
-def _duration(seconds: float) -> str:
-    for unit, size in _UNITS:
-        if seconds and seconds % size == 0:
-            return f"{int(seconds // size)} {unit}"
-    return f"{_constant(seconds)} s"
 
 
 def _constant(value: shapes.Constant | None) -> str:
@@ -116,8 +109,8 @@ class _Writer:
         if form.is_state:
             written["while"] = self._condition(form.state)
             written["during"] = _one_or_all([self._span(span) for span in form.spans])
-            written["for"] = form.for_s and _duration(form.for_s)
-            written["linger"] = form.linger_s and _duration(form.linger_s)
+            written["for"] = form.for_s and exact_duration(form.for_s)
+            written["linger"] = form.linger_s and exact_duration(form.linger_s)
         else:
             when, at, clauses = self._causes(form)
             written["when"] = _one_or_all(when)
@@ -127,8 +120,8 @@ class _Writer:
         elif form.only_if.tests:
             clauses.append(self._condition(form.only_if))
         written["if"] = _joined(clauses, "and")
-        written["random"] = form.random_s and _duration(form.random_s)
-        written["repeat"] = form.repeat_s and _duration(form.repeat_s)
+        written["random"] = form.random_s and exact_duration(form.random_s)
+        written["repeat"] = form.repeat_s and exact_duration(form.repeat_s)
         written["until"] = self._condition(form.until)
         written["do"] = self._steps(form.do)
         written["else"] = self._steps(form.otherwise) if form.is_state else []
@@ -156,7 +149,7 @@ class _Writer:
         return name if test.is_home else f"not {name}"
 
     def _trend(self, test: shapes.Trend) -> str:
-        change = f"change_over({self._in_expression(test)}, {_duration(test.within_s)})"
+        change = f"change_over({self._in_expression(test)}, {exact_duration(test.within_s)})"
         amount = _constant(test.amount)
         return f"{change} >= {amount}" if test.how == "rises" else f"{change} <= -{amount}"
 
@@ -187,7 +180,7 @@ class _Writer:
             elif isinstance(cause, shapes.At):
                 at.append(_on_days(self._time(cause.time), cause.days))
             elif isinstance(cause, shapes.Every):
-                at.append(f"every {_duration(cause.seconds)}")
+                at.append(f"every {exact_duration(cause.seconds)}")
             elif cause.is_json:
                 edges.append(parse_json(cause.text))
             elif cause.key == "when":
@@ -207,7 +200,7 @@ class _Writer:
         if change.value is None:
             raise ValueError("a comparison lacks its value")
         test = shapes.Comparison(change.path, _SIGNS[change.how], change.value, change.name)
-        return {"becomes": self._test(test)} | ({"for": _duration(change.for_s)} if change.for_s else {})
+        return {"becomes": self._test(test)} | ({"for": exact_duration(change.for_s)} if change.for_s else {})
 
     def _condition(self, condition: Condition) -> str:
         return _joined([self._test(test) for test in condition.tests], condition.join)
@@ -267,7 +260,7 @@ class _Writer:
             case shapes.Message():
                 return {"event": {action.to: self._message(action)}}
             case shapes.Wait():
-                return _duration(action.seconds) + (UNTIL_ANSWERED if action.until_answered else "")
+                return exact_duration(action.seconds) + (UNTIL_ANSWERED if action.until_answered else "")
             case shapes.OtherAction():
                 return parse_json(action.json)
             case shapes.Branch():

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from kvagents.framework.toolbox.text import underscored
 from kvnode.core.path import Path
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.device_model import Device, Part
@@ -51,7 +51,7 @@ class Room:
     def __init__(self, name: str, devices: Sequence[Device]) -> None:
         self.name: Final = name
         self._devices: Final = [device for device in devices if device.is_everyday]
-        self.path: Final = Path((HOME, _slug(name)) if name[:1].isupper() else (name,))
+        self.path: Final = Path((HOME, _folded(name)) if name[:1].isupper() else (name,))
         """The parent of the plain values for which a name stands if it finds no device."""
         sources = (part.point.source for device in devices for part in device.parts)
         self.has_hardware: Final = any(source is not None and source.device is not None for source in sources)
@@ -122,19 +122,19 @@ class Room:
         if name in _KINDS:  # "Window blind" is not a window
             return []
         words = {name, "doorbell"} if name == "bell" else {name}
-        return _wholes([device for device in self._devices if words & set(_slug(device.name).split("_"))])
+        return _wholes([device for device in self._devices if words & set(_folded(device.name).split("_"))])
 
     def _by_path(self, name: str) -> list[Match]:
         """Find a device by the name from which its path was made, so that a new name stops no rule."""
         if name in _KINDS:
             return []
-        return _wholes([device for device in self._devices if f"_{name}_" in f"_{_slug(str(device.path[-1]))}_"])
+        return _wholes([device for device in self._devices if f"_{name}_" in f"_{_folded(str(device.path[-1]))}_"])
 
     def _names(self, device: Device) -> set[str]:
-        return {str(device.path[-1]).casefold(), _slug(device.name), self._own_name(device)}
+        return {str(device.path[-1]).casefold(), _folded(device.name), self._own_name(device)}
 
     def _own_name(self, device: Device) -> str:
-        return _slug(device.name).removeprefix(f"{_slug(self.name)}_")
+        return _folded(device.name).removeprefix(f"{_folded(self.name)}_")
 
 
 def _wholes(devices: Sequence[Device]) -> list[Match]:
@@ -142,8 +142,8 @@ def _wholes(devices: Sequence[Device]) -> list[Match]:
     return [Match(device, part, is_whole=True) for device, part in parts if part is not None]
 
 
-def _slug(text: str) -> str:
-    return re.sub(r"[\W_]+", "_", text.casefold()).strip("_")
+def _folded(text: str) -> str:
+    return underscored(text.casefold())
 
 
 def listed(names: Sequence[str], most: int = 12) -> str:
