@@ -1,4 +1,7 @@
-"""``python -m kvhouse.compact LINEUP``, as ``kv up --install --compact`` runs it."""
+"""``python -m kvhouse.compact LINEUP``, as ``kv up --install --compact`` runs it.
+
+Units on users' disks name this module, so it must keep its name.
+"""
 
 import sys
 from functools import partial

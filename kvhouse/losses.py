@@ -2,6 +2,8 @@
 
 ``kv plan`` asks about the files. Each host asks about the last apply, and puts the answer into its health report, where
 ``kv doctor``, the page and the message about a dead host find it. ``python -m kvhouse.losses SOCKET HOST`` prints it.
+
+A running house of the last release starts this module from a new installation, so it must keep its name.
 """
 
 from __future__ import annotations

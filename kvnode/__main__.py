@@ -1,6 +1,8 @@
 """The entry points: the console script ``kv``, which may use a helper, and ``python -m kvnode``, which never does.
 
 :mod:`kvnode.cli.launcher` explains the helper, and why this module imports so little.
+
+Units on users' disks run ``python -m kvnode``, so that must keep working.
 """
 
 import _signal  # type: ignore[import-not-found]  # it has no stubs

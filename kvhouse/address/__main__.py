@@ -1,4 +1,7 @@
-"""``python -m kvhouse.address ADDRESS NODE``, as ``kv up --install`` runs it."""
+"""``python -m kvhouse.address ADDRESS NODE``, as ``kv up --install`` runs it.
+
+Units on users' disks name this module, so it must keep its name.
+"""
 
 import sys
 

@@ -1,4 +1,7 @@
-"""``kv up``."""
+"""``kv up``.
+
+Units on users' disks run ``kv up --install --follow``, so that hidden option must stay.
+"""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ def broker_here(settings: Settings, layout: Layout) -> BrokerHere:
     last_resort = "so it leads only as a last resort"
     for login in logins:
         if not os.path.exists(login.file):
-            how = f"{login.owner} shares it once it is up, with release 0.9 or newer"
+            how = f"{login.owner} shares it once it is up"
             if login.owner == layout.name:
                 how = f"restore {settings.in_force().servers[BROKER][login.option]}"
             missing[login.file] = (

@@ -1,6 +1,8 @@
 """The service ``backup`` of ``compose/host``: the nightly backups of a machine without a house.
 
 An argument names a folder in place of the usual one. Failures become errors in the tree, as those of a house do.
+
+Compose files on users' disks name this module, so it must keep its name.
 """
 
 from __future__ import annotations

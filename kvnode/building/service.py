@@ -3,6 +3,8 @@
 Peers and clients share one listener, and the first frame identifies them. Shutdown has a time limit and a fixed
 order: stop accepting connections, make the last commit, answer the clients waiting for it, and flush the queues
 to peers.
+
+A running node of the last release imports this module to check a new installation, so it must keep its name.
 """
 
 from __future__ import annotations

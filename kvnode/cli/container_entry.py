@@ -2,6 +2,8 @@
 
 The folder is the argument, or else the working directory. When the program is installed again or uninstalled, this
 process ends as it does on ``docker stop``, and Docker starts it anew.
+
+Compose files on users' disks name this module, so it must keep its name.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from kvnode.data.counters import counter_of_run_share, is_number, node_of_run, s
 
 from .additions import AdditionQueue
 from .advice import warn_once
-from .entries import Entries, reading_or_none
+from .entries import Entries
 from .errors import NOT_DONE, CasFailed, Unavailable, refused
 from .items import ABSENT, Put, Reading, Written
 from .session import Session
@@ -135,8 +135,6 @@ async def _read(client: RunEntries, path: Path) -> tuple[str, dict[Path, Reading
             readings = {reading.path: reading async for reading in rows}
         if run and client._run == run:
             break
-    if not any(map(counter_of_run_share, readings)):
-        await reading_or_none(client, path / (run,))  # a node up to 0.7 hides the shares, but refuses this
     return run, readings
 
 

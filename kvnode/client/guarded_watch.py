@@ -121,9 +121,8 @@ class GuardedWatch(WatchStream):
     def _decide(self, check: SnapshotCheck, marker: p.Marker) -> None:
         assert self._reset is not None
         known = known_of(marker.context)
-        is_whole = marker.whole and bool(known.map)  # a node of 0.6.0 withholds a context by sending an empty one
         unknown = check.unknown(known)
-        behind_at = unknown | check.older(known, is_whole=is_whole)
+        behind_at = unknown | check.older(known, is_whole=marker.whole)
         if self._strict and behind_at:
             self._wait_or_fail(Path.from_key(min(behind_at)))
             return

@@ -20,7 +20,7 @@ class Branch(NamedTuple):
 
 
 class OutlineStream(FiniteStream[Reading | Branch]):
-    """A stream in path order that resumes after a reconnect. A node up to release 0.5 sends no branches."""
+    """A stream in path order that resumes after a reconnect."""
 
     def __init__(self, session: Session, scope: Scope) -> None:
         super().__init__(session)

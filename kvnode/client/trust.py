@@ -87,7 +87,7 @@ class Trust:
     ) -> bytes:
         """Pass the node's statements to `take`, unless their hash is `known`. Returns the hash for the next call.
 
-        With `wait`, the node first waits some minutes for a change. Older nodes do not, so pause between calls.
+        With `wait`, the node first waits some minutes for a change.
         """
         wait_s = REFRESH_S if wait else 0.0
         request = t.TrustGet(self._session.next_id(), known, round(wait_s * 1000))
@@ -107,7 +107,7 @@ class Trust:
         return [found is True for found in await self._ask(request, read=True)]
 
     async def may_answer(self, user: str, question: Path, action: str) -> bool:
-        """Check whether `user` may give this answer to a question. An older node judges the worst of all answers."""
+        """Check whether `user` may give this answer to a question."""
         request = t.May(self._session.next_id(), user, (tuple(question),), write=True, answer=action)
         return list(await self._ask(request, read=True)) == [True]
 

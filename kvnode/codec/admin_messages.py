@@ -120,7 +120,7 @@ EQUAL, BEHIND, DIVERGED, UNLINKED, SILENT = "equal", "behind", "diverged", "unli
 """The results of a comparison.
 
 BEHIND means that one node lacks changes, and DIVERGED that the trees differ although both know the same changes. SILENT
-means that a linked peer did not answer, for example because it runs an older release.
+means that a linked peer did not answer.
 """
 
 

@@ -15,7 +15,7 @@ class TrustGet(Message, frozen=True, array_like=True, tag=109):
     """Read the cluster's trust set.
 
     Done: a map with "hash" (nil if the cluster is not secured) and "statements" (a list, omitted if the hash equals
-    `known`). If there is nothing new, the node first waits up to `wait_ms` for a change. Older nodes do not wait.
+    `known`). If there is nothing new, the node first waits up to `wait_ms` for a change.
     """
 
     id: int

@@ -41,8 +41,7 @@ class Hello(PeerMessage, frozen=True, array_like=True, tag=1):
     `session` is random per process. `marks` lists the closed incarnations whose closing record is durable at the sender
     (R3). `view` holds the patterns of a partial replica, or None for a full one (R8). `known_hash` is the hash of all
     of `known`. `links`, the processes this node is linked to, is left empty: the first :class:`Ack` reports them a
-    moment later, and a full list in every hello of a mesh costs more than it could save until then. (Release 0.1 fills
-    it in.)
+    moment later, and a full list in every hello of a mesh costs more than it could save until then.
     """
 
     protocol_min: int

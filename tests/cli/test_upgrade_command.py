@@ -7,7 +7,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -16,8 +15,9 @@ import pytest
 from kvnode.data.upgrade import CLAIM
 from kvnode.testing.processes import NodeProcess, environment
 from tests.support.commands import Result
+from tests.support.history import ROOT
 from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, linked, put, status, values, wait_for
-from tests.support.releases import LATEST_TWO, environment_of, unpacked, upcoming_version
+from tests.support.releases import LAST_RELEASE, environment_of, unpacked, upcoming_version
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -98,13 +98,12 @@ def test_the_only_copy_in_memory_is_not_thrown_away(kv_here: Kv, tmp_path: Path)
 
 @pytest.mark.proof
 @pytest.mark.needs("git:history")
-@pytest.mark.parametrize(("older", "newer"), [("0.8.0", "0.9.0"), LATEST_TWO])
-def test_the_upcoming_version_runs_beside_two_releases(older: str, newer: str, tmp_path: Path) -> None:
+def test_the_upcoming_version_runs_beside_the_last_release(tmp_path: Path) -> None:
     def own_kv(node: NodeProcess, *words: str) -> str:
         command = [sys.executable, "-m", "kvnode", *words, "--node", node.address, "--format", "json"]
         return subprocess.run(command, env=environment(node.env), stdout=subprocess.PIPE, text=True, check=False).stdout
 
-    versions = {"a": older, "b": newer, "c": upcoming_version()}
+    versions = {"a": LAST_RELEASE, "b": LAST_RELEASE, "c": upcoming_version()}
     install(tmp_path / "site", versions["c"])
     a = NodeProcess("a", tmp_path, env=environment_of(unpacked(versions["a"], tmp_path)))
     b = NodeProcess("b", tmp_path, env=environment_of(unpacked(versions["b"], tmp_path)), peers=[a.address])
@@ -120,31 +119,26 @@ def test_the_upcoming_version_runs_beside_two_releases(older: str, newer: str, t
             assert {row["node"]: row["before"] for row in plan} == versions
 
 
-@pytest.mark.proof
 @pytest.mark.needs("git:history")
-def test_rolling_upgrade_from_0_2_under_load(tmp_path: Path, kv_here: Kv) -> None:
-    """Old nodes ignore the claim, so the test restarts each when its turn comes. Then the new ones do it themselves."""
+def test_nodes_of_the_last_release_restart_into_this_one_under_load(tmp_path: Path, kv_here: Kv) -> None:
+    installed = tmp_path / "installed"
+    installed.symlink_to(unpacked(LAST_RELEASE, tmp_path))
+    upcoming = tmp_path / "upcoming"
+    install(upcoming, upcoming_version())
+    for name in ("kvnode", "schema"):
+        (upcoming / name).symlink_to(ROOT / name)
     with ExitStack() as stack:
-        three = Three(stack, tmp_path, env=environment_of(unpacked("0.2.0", tmp_path)))
+        three = Three(stack, tmp_path, env=environment_of(installed))
         three.wait_linked()
         a, b, c = three.all
-        upgrade = ("cluster", "upgrade", "--node", a.address, "--format", "json", "--wait", "90")
-        with Writer(a) as on_a, Writer(b) as on_b, Writer(c) as on_c, ThreadPoolExecutor() as threads:
+        with Writer(a, 0.05) as on_a, Writer(b, 0.05) as on_b, Writer(c, 0.05) as on_c:
             writers = (on_a, on_b, on_c)
-            on_a.wait(500)
-            command = threads.submit(subprocess.check_output, [sys.executable, "-m", "kvnode", *upgrade])
-            for node in (b, c, a):
-                wait_for(lambda n=node: n.name in [v["node"] for v in claims(a).get(str(CLAIM), [])], "its turn")
-                for writer in writers:
-                    writer.wait(100)
-                if node is c:
-                    node.kill()  # the new version must replay the old one's log
-                else:
-                    assert node.terminate() == 0
-                node.env = {}
-                node.start()
-            assert [row["state"] for row in json.loads(command.result())] == ["current"] * 3
-            assert [row["state"] for row in kv_here(*upgrade, "--force").json] == ["restarted"] * 3
+            on_a.wait(20)
+            installed.unlink()
+            installed.symlink_to(upcoming)
+            rows = kv_here("cluster", "upgrade", "--node", a.address, "--format", "json", "--wait", "90").json
+            expected = {"before": LAST_RELEASE, "after": upcoming_version(), "state": "restarted"}
+            assert rows == [{"node": name, **expected} for name in "bca"]
             for writer in writers:
                 writer.wait(20)
         found = values(equal_dumps(a, b, c))

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.failover.test_real_hosts import run_apart
-from tests.support.releases import unpacked_for_a_house
+from tests.support.releases import unpacked
 
 pytestmark = [
     pytest.mark.proof,
@@ -24,4 +24,4 @@ def test_one_host_moves_and_then_all(way: str, capfd: pytest.CaptureFixture[str]
 @pytest.mark.needs("git:history")
 @pytest.mark.parametrize("release", ["0.9.0", "1.0.0rc1"])
 def test_an_upgrade_heals_a_split(release: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    run_apart(capfd, "tests.failover.new_router", "after_an_upgrade", str(unpacked_for_a_house(release, tmp_path)))
+    run_apart(capfd, "tests.failover.new_router", "after_an_upgrade", str(unpacked(release, tmp_path)))

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.failover.losses import SET_UPS
-from tests.support.releases import LATEST_TWO, unpacked_for_a_house
+from tests.support.releases import LAST_RELEASE, unpacked
 from tests.support.zigbee2mqtt import NEEDS
 
 
@@ -58,11 +58,8 @@ def test_a_lead_whose_disk_fails_gives_way(capfd: pytest.CaptureFixture[str]) ->
 @pytest.mark.proof
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "git:history")
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.6", "0.5.0", "0.6.0", "0.7.0", "0.8.0", *LATEST_TWO])
-def test_a_running_house_is_upgraded_host_by_host(
-    release: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
-) -> None:
-    run_apart(capfd, "tests.failover.upgrade", release, str(unpacked_for_a_house(release, tmp_path)))
+def test_a_running_house_is_upgraded_host_by_host(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.upgrade", LAST_RELEASE, str(unpacked(LAST_RELEASE, tmp_path)))
 
 
 @pytest.mark.proof
@@ -117,4 +114,4 @@ def test_a_planned_handover_changes_nothing(capfd: pytest.CaptureFixture[str]) -
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("older", ["none", "attic", "cabin"])
 def test_a_metered_host_leads_last(older: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    run_apart(capfd, "tests.failover.handover", "metered", older, str(unpacked_for_a_house("0.9.0", tmp_path)))
+    run_apart(capfd, "tests.failover.handover", "metered", older, str(unpacked(LAST_RELEASE, tmp_path)))

@@ -87,7 +87,7 @@ class Upgrade:
             assert host.up(), host.log
             until(lambda host=host, note=note: host.kv("get", "home.note") == str(note), "the note")
             self.expect_one_press(f"{host.name} is upgraded")
-            if other.release and self.release != "0.3.0":  # which holds no elections
+            if other.release:
                 self.pull_cables()
 
         for host in self.hosts:

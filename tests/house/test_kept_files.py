@@ -33,7 +33,7 @@ from kvnode.codec.values import pack
 from kvnode.security.rights import Rights, rules_in
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
-from tests.support.releases import environment_of, unpacked_for_a_house
+from tests.support.releases import environment_of, unpacked
 
 __all__ = ["real_house"]
 
@@ -415,7 +415,7 @@ def test_after_an_upgrade_nothing_is_said_of_edits_that_were_not_made(real_house
     for host in (attic, cellar):
         host.write("agents: {mqtt: {}, series: {}}\n", "agents.yaml")
     with monkeypatch.context() as earlier:
-        for name, value in environment_of(unpacked_for_a_house("0.9.0", tmp_path)).items():
+        for name, value in environment_of(unpacked("0.9.0", tmp_path)).items():
             earlier.setenv(name, value)
         with both_running(attic, cellar):
             assert "0.9.0" in attic.kv("--version")

@@ -20,7 +20,7 @@ from kvnode.core.ticks import name_of
 from kvnode.store.memory import MemoryDisk
 from kvnode.testing.processes import environment
 from tests.houses import elections
-from tests.support.releases import environment_of, unpacked
+from tests.support.releases import LAST_RELEASE, environment_of, unpacked
 
 NAMES = ("attic", "barn", "cellar", "shed")
 ROAMING = st.sampled_from([["house"], [], ["house", "garden"], ["garden"]])
@@ -61,8 +61,8 @@ def test_the_same_hosts_are_elected_however_many_are_verbose(agents, faults, ver
 @pytest.mark.proof
 @pytest.mark.needs("git:history")
 @pytest.mark.timeout(900)
-def test_the_same_hosts_are_elected_as_by_release_0_8(tmp_path) -> None:
-    release = environment(environment_of(unpacked("0.8.0", tmp_path)))
+def test_the_same_hosts_are_elected_as_by_the_last_release(tmp_path) -> None:
+    release = environment(environment_of(unpacked(LAST_RELEASE, tmp_path)))
 
     @settings(max_examples=8)
     @given(AGENTS, FAULTS)

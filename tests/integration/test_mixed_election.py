@@ -1,4 +1,4 @@
-"""Real nodes of this release and of an earlier one elect a lead together."""
+"""Real nodes of this release and of the last one elect a lead together."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from kvnode.testing.processes import NodeProcess
 from tests.support.nodes import ask, equal_dumps, linked, put, wait_for
-from tests.support.releases import LATEST_TWO, environment_of, unpacked
+from tests.support.releases import LAST_RELEASE, environment_of, unpacked
 
 pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(600), pytest.mark.needs("git:history")]
 
@@ -38,9 +38,8 @@ def wait_for_lead(lead: str, nodes: dict[str, NodeProcess]) -> None:
 
 
 @pytest.mark.parametrize("older", [("attic", "shed"), ("barn", "cellar")])
-@pytest.mark.parametrize("version", ["0.8.0", *LATEST_TWO])
-def test_the_lead_stays_through_restarts_and_moves_when_it_dies(version, older, tmp_path) -> None:
-    release = environment_of(unpacked(version, tmp_path))
+def test_the_lead_stays_through_restarts_and_moves_when_it_dies(older, tmp_path) -> None:
+    release = environment_of(unpacked(LAST_RELEASE, tmp_path))
     nodes = {}
     with ExitStack() as stack:
         for host in AGENTS:

@@ -15,7 +15,6 @@ from kvnode.client import sync
 from kvnode.testing.processes import NodeProcess, environment, run_kv
 from tests.support.commands import Result, kv_here
 from tests.support.nodes import status, wait_for
-from tests.support.releases import environment_of, unpacked
 
 __all__ = ["kv_here"]
 
@@ -154,29 +153,3 @@ def test_a_running_watch_reports_a_gap_and_no_delete_when_its_node_has_a_new_dis
                 assert [next(iter(json.loads(watch.stdout.readline()))) for _ in range(2)] == ["gap", "uptodate"]
             finally:
                 watch.kill()
-
-
-@pytest.mark.proof
-@pytest.mark.needs("git:history")
-def test_both_releases_count_and_read_the_same_sum_in_a_mixed_cluster(tmp_path: Path) -> None:
-    old = environment_of(unpacked("0.6.0", tmp_path / "release"))
-
-    def totals() -> set[str]:
-        reads = [("get", "visits", "--counter", "--node", node.address) for node in (attic, cellar)]
-        return {run_kv(*words, env=release).stdout for words in reads for release in (old, None)}
-
-    with (
-        NodeProcess("attic", tmp_path, env=old) as attic,
-        NodeProcess("cellar", tmp_path, peers=[attic.listen]) as cellar,
-    ):
-        assert status(attic)["software"] == "0.6.0"
-        assert "alone" not in status(attic)
-        for _ in range(4):
-            cellar.kill()
-            cellar.start()
-            cellar.kv("wait", "--current")
-            for node in (attic, cellar):
-                for release in (old, None):
-                    run_kv("add", "visits", "1", "--counter", "--ack", "all", "--node", node.address, env=release)
-        assert totals() == {"16\n"}
-        assert len(attic.kv("list", "visits", "--format", "jsonl").stdout.splitlines()) == 5

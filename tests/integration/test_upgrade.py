@@ -19,17 +19,16 @@ from typing import Any
 import anyio
 import pytest
 
-from kvnode.client import Client, Refused, connect
+from kvnode.client import Client, connect
 from kvnode.security.statements import SETTING
 from kvnode.store.migrations import SCHEMA_VERSION
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, NodeProcess, environment, run_kv
 from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
 from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, put, status, values, wait_for
-from tests.support.releases import LAST_OF_EACH_MINOR, RELEASES, VERSIONS, copied_store, environment_of, unpacked
+from tests.support.releases import LAST_RELEASE, RELEASES, VERSIONS, copied_store, environment_of, unpacked
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-BEFORE = "0.1.0"
 PAUSE_S = 0.02
 """Between two writes of the load: what counts here is the mixture of versions, not the rate."""
 FUTURE = """
@@ -42,7 +41,7 @@ run()
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return unpacked(BEFORE, tmp_path_factory.mktemp("release"))
+    return unpacked(LAST_RELEASE, tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture
@@ -70,17 +69,14 @@ def old_kv(
 
 @pytest.mark.needs("git:history")
 def test_the_release_is_what_runs(old: dict[str, str]) -> None:
-    assert old_kv(old, "--version").stdout == f"kvnode {BEFORE}\n"
+    assert old_kv(old, "--version").stdout == f"kvnode {LAST_RELEASE}\n"
 
 
 # -- node by node --------------------------------------------------------------------------------------------
 
 
-@pytest.fixture(
-    params=[BEFORE, *(pytest.param(version, marks=pytest.mark.proof) for version in LAST_OF_EACH_MINOR[1:])]
-)
-def three(request: pytest.FixtureRequest, release: Path, tmp_path: Path) -> Iterator[Three]:
-    old = environment_of(release if request.param == BEFORE else unpacked(request.param, tmp_path))
+@pytest.fixture
+def three(old: dict[str, str], tmp_path: Path) -> Iterator[Three]:
     with ExitStack() as stack:
         nodes = Three(stack, tmp_path, env=old)
         nodes.wait_linked()
@@ -183,26 +179,10 @@ def test_an_old_kv_gets_on_with_a_new_node(old: dict[str, str], tmp_path: Path) 
         talk(partial(old_kv, old), old, node)
 
 
-@pytest.mark.proof
-@pytest.mark.parametrize("version", LAST_OF_EACH_MINOR[1:])
 @pytest.mark.needs("git:history")
-def test_clients_and_nodes_of_later_releases_work_with_ours(version: str, tmp_path: Path) -> None:
-    old = environment_of(unpacked(version, tmp_path))
-    with NodeProcess("a", tmp_path) as new_node, NodeProcess("b", tmp_path, env=old) as old_node:
-        talk(partial(old_kv, old), old, new_node)
-        talk(run_kv, {}, old_node)
-
-
-@pytest.mark.needs("git:history")
-def test_a_new_kv_gets_on_with_an_old_node_and_says_what_it_cannot_do(old: dict[str, str], tmp_path: Path) -> None:
+def test_a_new_kv_gets_on_with_an_old_node(old: dict[str, str], tmp_path: Path) -> None:
     with NodeProcess("a", tmp_path, env=old) as node:
         talk(run_kv, {}, node)
-        with pytest.raises(
-            Refused, match="the node a is too old for compacting its store; upgrade it, or ask a newer one"
-        ) as told:
-            ask(node, lambda kv: kv.compact())
-        assert told.value.code == "too_old"
-        put(node, "room.after", 1)
 
 
 @pytest.mark.needs("git:history")
@@ -234,7 +214,7 @@ def _fields(value: Any, path: str) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_a_node_serves_the_store_of_the_release_before(version: str, tmp_path: Path) -> None:
+def test_a_node_serves_the_store_of_each_release(version: str, tmp_path: Path) -> None:
     copied_store(version, tmp_path).rename(tmp_path / "a")
     expected = (RELEASES / version / "dump.jsonl").read_text(encoding="utf-8")
     with NodeProcess("a", tmp_path) as node:
@@ -263,27 +243,13 @@ def run_on(data: Path) -> tuple[str, ...]:
     return ("node", "run", "--name", "a", "--data", str(data), "--listen", "127.0.0.1:0", "--socket", "none")
 
 
-@pytest.mark.needs("git:history")
-def test_the_release_before_refuses_a_newer_store_and_leaves_it_alone(old: dict[str, str], tmp_path: Path) -> None:
-    with NodeProcess("a", tmp_path) as node:
-        put(node, "x", 1)
-        assert node.terminate() == 0
-        file = node.data / "kv.sqlite"
-        before = file.read_bytes()
-        assert refusal(old_kv(old, *run_on(node.data), check=False)) == (
-            f"kv: {file}: has schema {SCHEMA_VERSION}, this kvnode knows schemas up to 1; "
-            "install the kvnode that wrote it, or start with an empty directory and let the peers fill it"
-        )
-        assert file.read_bytes() == before
-        node.start()
-        assert values(dump_of(node))["x"] == [1]
-
-
-def test_this_release_refuses_the_store_of_the_next_one(tmp_path: Path) -> None:
-    data = copied_store(BEFORE, tmp_path)
+def test_this_release_refuses_the_store_of_the_next_one_and_leaves_it_alone(tmp_path: Path) -> None:
+    data = copied_store(LAST_RELEASE, tmp_path)
     with closing(sqlite3.connect(data / "kv.sqlite")) as db:
         db.execute(f"PRAGMA user_version = {SCHEMA_VERSION + 1}")
+    before = (data / "kv.sqlite").read_bytes()
     line = refusal(run_kv(*run_on(data), check=False))
+    assert (data / "kv.sqlite").read_bytes() == before
     assert f"has schema {SCHEMA_VERSION + 1}, this kvnode knows schemas up to {SCHEMA_VERSION}" in line
     assert line.endswith("start with an empty directory and let the peers fill it")
 
@@ -377,7 +343,7 @@ def unfit(node: NodeProcess) -> list[str]:
     return [row["why"] for row in rows if "unfit" in str(row)]
 
 
-# -- securing a cluster with nodes that know nothing of it -----------------------------------------------------
+# -- securing a cluster -----------------------------------------------------------------------------------
 
 
 @pytest.mark.needs("git:history")

@@ -1,4 +1,4 @@
-"""Two hosts that the Debian package of an earlier release has installed are upgraded as upgrade.md says."""
+"""Two hosts that the Debian package of the last release has installed are upgraded as upgrade.md says."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from distribution.commands import ROOT, run, source_date
 from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, Host, check_rule
 from tests.package.podman import PROOF, eventually
 from tests.package.test_deb import later_package, native
-from tests.support.releases import COMMITS, LATEST_TWO, upcoming_version
+from tests.support.releases import COMMITS, LAST_RELEASE, upcoming_version
 
 pytestmark = PROOF
 
@@ -30,8 +30,8 @@ def released_package(release: str, folder: Path) -> Path:
 
 
 @pytest.mark.needs("git:history")
-@pytest.mark.parametrize("release", ["0.5.0", "0.7.0", "0.8.0", *LATEST_TWO])
-def test_a_house_is_upgraded(release: str, new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
+def test_a_house_is_upgraded(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
+    release = LAST_RELEASE
     shutil.copy(released_package(release, tmp_path / "released"), tmp_path / "kvnode.deb")
     upcoming = upcoming_version()
     shutil.copy(later_package(dist, upcoming), tmp_path / "later.deb")

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import re
 import shlex
-import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -17,10 +16,8 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError
-from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, Host
+from tests.package.hosts import HOUSE_ADDRESS, Host
 from tests.package.podman import PROOF, Podman, eventually, image_with, mosquitto_image
-from tests.package.test_deb import later_package
-from tests.package.test_house_upgrade import released_package
 
 pytestmark = PROOF
 
@@ -255,32 +252,3 @@ def test_the_house_comes_first(walk: Walk) -> None:
         walk.type("attic", "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf")
         walk.check()
     assert "Lamp" in walk.type("attic", "sudo kv mqtt discovered")
-
-
-@pytest.mark.needs("git:history")
-def test_an_upgrade_from_0_8_makes_the_second_host_a_full_standby(podman, new_host, dist: Path, tmp_path: Path) -> None:
-    shutil.copy(released_package("0.8.0", tmp_path / "released"), tmp_path / "kvnode.deb")
-    shutil.copy(later_package(dist), tmp_path / "later.deb")
-    walk = Walk(podman, new_host, tmp_path)
-    move(walk)
-    walk.type("attic", "sudo kv up house --install")
-    attic, cellar = walk.hosts["attic"], walk.new_disk("cellar")
-    walk.shell("attic", "echo 'hosts: {cellar: {}}' > house/cellar.yaml")
-    walk.type("attic", "sudo kv apply house --invite cellar")
-    walk.carry("attic", "cellar", "house", "cellar.invitation")
-    walk.follow("cellar", "sudo kv up .*")
-
-    cellar("apt-get install -y /mnt/later.deb")
-    eventually(cellar, "kv errors | grep 'cellar lacks the users file'")
-    walk.check_clients()
-    attic("apt-get install -y /mnt/later.deb")
-    eventually(walk.devices, f"mosquitto_pub {HASS.replace(HOUSE_ADDRESS, ADDRESSES['cellar'])} -t a -m b")
-    walk.check()
-
-    attic.power_off()
-    attic.boot()
-    eventually(attic, "kv status | grep cellar.*linked")
-    walk.shell("attic", f"echo 'address: {HOUSE_ADDRESS}' >> house/cellar.yaml")
-    walk.type("attic", "sudo kv apply house")
-    walk.check()
-    rehearse(walk)

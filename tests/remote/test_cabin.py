@@ -49,14 +49,6 @@ def test_an_alarm_outlasts_the_line_and_the_power_and_arrives_once_with_its_time
     assert messages(setting, steps) == ["frost (01 Mar 12:00 UTC)"]
 
 
-def test_a_message_that_an_older_host_forwards_arrives() -> None:
-    steps = """
-        send @.claims.notify.phone.late {path: home.notify, value: leak, author: a, seq: 1, session: 7, age: 0} on cabin
-        run 5 s
-    """
-    assert messages("metered", steps) == ["leak"]
-
-
 def test_a_message_from_a_host_without_a_date_does_not_expire() -> None:
     steps = """
         cut cabin loudly

@@ -16,7 +16,6 @@ from bench.remote.internet import FORGETS_AFTER_S, Host, Internet, until
 from kvnode.client import NotFound
 from kvnode.client.sync import connect
 from kvnode.testing.torture.namespaces import entering
-from tests.support.releases import environment_of, unpacked
 
 pytestmark = [pytest.mark.proof, pytest.mark.needs("unshare", "nsenter", "ip", "nft"), pytest.mark.timeout(1500)]
 
@@ -118,34 +117,3 @@ def test_sites_rest_behind_nat_and_outlive_a_hub(stack, internet):
 
     assert "retire" not in north.kv("cluster", "remove", "cabin")
     assert value(north, "@.partial.cabin") is None
-
-
-@pytest.mark.needs("git:history")
-@pytest.mark.parametrize("old_one", ["hub", "house"])
-def test_release_0_8_works_beside_a_metered_site(internet, tmp_path, old_one):
-    hosts = {"hub": internet.hub("hub"), "house": internet.site("house"), "cabin": internet.site("cabin")}
-    hub, house, cabin = hosts.values()
-    hosts[old_one].environment.update(environment_of(unpacked("0.8.0", tmp_path)))
-    assert "--metered" not in hosts[old_one].kv("node", "run", "--help")
-    hub.found_cluster()
-    house.join([hub])
-    cabin.join([hub], "--metered")
-    agent = ("agent", "run", "http", "shared", "--data", "agent")
-    cabin.start(*agent, ready="driving")
-    house.start(*agent, ready="driving")  # a metered host leads last
-
-    def claim():
-        entry = value(house, "@.claims.http.shared")
-        return entry["host"].partition("/")[0], entry["token"]
-
-    assert claim() == ("house", 2)
-    cabin.kv("cluster", "lead", "cabin")
-    time.sleep(FORGETS_AFTER_S + 10)
-    assert claim() == ("cabin", 3)
-    for host in hosts.values():
-        assert "host_down" not in log(host)
-        assert "nothing heard" not in log(host)
-        host.kv("set", f"home.{host.name}.door", "shut", "--ack", "all")
-
-    internet.power_off(cabin)
-    until(lambda: claim() == ("house", 4), "the standby takes over")

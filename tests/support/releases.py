@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import subprocess
-import sys
 import zipfile
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,15 +16,12 @@ from tests.support.history import ROOT, built_wheel
 
 RELEASES: Final = Path(__file__).parents[1] / "fixtures" / "releases"
 VERSIONS: Final = sorted(filter(is_version, (folder.name for folder in RELEASES.iterdir())), key=sort_key)
-LAST_OF_EACH_MINOR: Final = list({version.rpartition(".")[0]: version for version in VERSIONS}.values())
-LATEST_TWO: Final = LAST_OF_EACH_MINOR[-2:]
-"""The releases that most users upgrade from. A candidate counts until its final release is made."""
+LAST_RELEASE: Final = VERSIONS[-1]
+"""The release whose processes run beside today's, and whose manual still holds."""
 COMMITS: Final[dict[str, str]] = dict(
     re.findall(r"^\| (\d\S+) \| (\w{40}) \|", (RELEASES / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
 )
 """The commit of each release. A clone may lack the tags."""
-FORMER_LIBRARIES: Final = {"0.6.0": "lucide==1.1.4"}
-"""The library that the page of a release needs, and today's does not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,15 +46,6 @@ def unpacked(version: str, folder: Path) -> Path:
     place = folder / f"kvnode-{version}"
     with zipfile.ZipFile(built_wheel(COMMITS[version])) as archive:
         archive.extractall(place)
-    return place
-
-
-def unpacked_for_a_house(version: str, folder: Path) -> Path:
-    """Unpack a release, and install beside it what its page needs. That takes a package index."""
-    place = unpacked(version, folder)
-    if version in FORMER_LIBRARIES:
-        options = ["--quiet", "--no-deps", "--only-binary", ":all:", "--target", place]
-        subprocess.run([sys.executable, "-m", "pip", "install", *options, FORMER_LIBRARIES[version]], check=True)
     return place
 
 

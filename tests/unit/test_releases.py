@@ -23,12 +23,14 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.store.wal_store import WalStore
 from tests.support.history import git
-from tests.support.releases import COMMITS, RELEASES, VERSIONS, Frame, copied_store, frames
+from tests.support.releases import COMMITS, LAST_RELEASE, RELEASES, VERSIONS, Frame, copied_store, frames
 
-pytestmark = pytest.mark.parametrize("version", VERSIONS)
+of_each_release = pytest.mark.parametrize("version", VERSIONS)
+of_the_last_release = pytest.mark.parametrize("version", [LAST_RELEASE])
 
 
 @pytest.mark.needs("git:history")
+@of_each_release
 def test_the_readme_names_the_commit_of_the_release(version: str) -> None:
     project = tomllib.loads(git("show", f"{COMMITS[version]}:pyproject.toml"))["project"]
     assert project["version"] == version
@@ -50,6 +52,7 @@ def expected_lines(version: str, file: str) -> list[str]:
     return (RELEASES / version / file).read_text(encoding="utf-8").splitlines()
 
 
+@of_each_release
 def test_a_store_reads_as_then(version: str, tmp_path: Path) -> None:
     loaded, rows = read_store(copied_store(version, tmp_path))
     assert not loaded.doubts
@@ -58,6 +61,7 @@ def test_a_store_reads_as_then(version: str, tmp_path: Path) -> None:
     assert [canonical_json(row) for row in found] == expected_lines(version, "dump.jsonl")
 
 
+@of_each_release
 def test_nothing_of_a_store_is_lost_or_changed(version: str, tmp_path: Path) -> None:
     """Deletes, tick vectors and known ticks included."""
     loaded, rows = read_store(copied_store(version, tmp_path))
@@ -66,11 +70,13 @@ def test_nothing_of_a_store_is_lost_or_changed(version: str, tmp_path: Path) -> 
     assert [canonical_json(row) for row in found] == expected_lines(version, "records.jsonl")
 
 
+@of_each_release
 def test_a_store_is_migrated_once_and_stays_readable(version: str, tmp_path: Path) -> None:
     place = copied_store(version, tmp_path)
     assert read_store(place)[1] == read_store(place)[1]
 
 
+@of_each_release
 def test_the_fixture_holds_what_it_should(version: str) -> None:
     rows = [json.loads(line) for line in expected_lines(version, "records.jsonl")[1:]]
     siblings = {row["path"]: len(row["versions"]) for row in rows}
@@ -81,6 +87,7 @@ def test_the_fixture_holds_what_it_should(version: str) -> None:
     assert {"@.policy.limit", "@.volatile.live", "kinds.big", "kinds.path", "kinds.none"} <= siblings.keys()
 
 
+@of_each_release
 def test_hashes_of_a_store_are_those_that_went_over_the_wire(version: str, tmp_path: Path) -> None:
     """Else a node would find a difference to every older peer, for ever."""
     loaded, rows = read_store(copied_store(version, tmp_path, "peer-store"))
@@ -112,6 +119,7 @@ def parsed(payload: bytes) -> Any:
     return msgpack.unpackb(payload, strict_map_key=False)
 
 
+@of_the_last_release
 def test_what_peers_said_means_the_same(version: str) -> None:
     recorded = list(frames(version, "peer.frames"))
     for frame in recorded:
@@ -143,6 +151,7 @@ PEER_MESSAGES_OF_0_1 = (
 )
 
 
+@of_the_last_release
 def test_what_was_written_then_is_relayed_byte_for_byte(version: str) -> None:
     """The body of a version, which hashes and fingerprints cover, and its signature."""
     seen = 0
@@ -157,6 +166,7 @@ def test_what_was_written_then_is_relayed_byte_for_byte(version: str) -> None:
     assert seen > 20
 
 
+@of_the_last_release
 def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
     recorded = list(frames(version, "client.frames"))
     for frame in recorded:
@@ -168,28 +178,11 @@ def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
     assert {f.name for f in recorded} >= requests | answers
 
 
-REVIEWED = {
-    ("Tree", "branches"): "harmless: the values come without the branches, as before",
-    ("Batch", "ops", "ttl_ms"): "a feature of the node's hello: refused",
-    ("Batch", "ops", "if_changed"): "harmless: the value is written though it is the same",
-    ("Batch", "lazy"): "harmless: the write is at the level memory, and so is stored sooner",
-    ("Batch", "quiet"): "harmless: an answer comes that nobody waits for",
-    ("SendEvent", "quiet"): "harmless: an answer comes that nobody waits for",
-    ("SendEvent", "served"): "harmless: it is empty unless the node has the feature handover",
-    ("Watch", "batch_ms"): "harmless: changes come at once",
-    ("Watch", "strict"): "harmless: the contexts of a user who is not an operator are empty, as before",
-    ("Events", "back_ms"): "harmless: only new events come, as before",
-    ("Tree", "shares"): "harmless: such a node always lists the shares of a counter",
-    ("Watch", "had_peers"): "harmless: no standing comes, so the watch follows the node as before",
-    ("Batch", "deadline_ms"): "harmless: a late write is applied, as before",
-    ("SendEvent", "deadline_ms"): "harmless: a late event is sent, as before",
-    ("SendEvent", "sent_ms"): "harmless: an event that a stalled node reads late is not marked, as before",
-    ("Tree", "keys"): "harmless: values come that nobody asked for",
-    ("Watch", "keys"): "harmless: values come that nobody asked for",
-}
-"""Fields that were added to old requests, and what becomes of them at a node that does not know them."""
+REVIEWED: dict[tuple[str, ...], str] = {}
+"""The fields that requests have gained since the last release, and what becomes of each at a node of that release."""
 
 
+@of_the_last_release
 def test_what_was_added_to_a_request_does_no_harm_at_an_older_node(version: str) -> None:
     """A new field needs a look at what an older node does with the request without it. If that is not what was meant,
     the field belongs into :data:`kvnode.codec.client.FEATURES`.
@@ -203,7 +196,6 @@ def test_what_was_added_to_a_request_does_no_harm_at_an_older_node(version: str)
         if frame.name == "Batch":
             added |= {("Batch", "ops", name) for name in p.Op.__struct_fields__[len(fields[1][0]) :]}
     assert added <= set(REVIEWED)
-    assert added == set(REVIEWED) or version != VERSIONS[0]
 
 
 def tag_of(kind: object) -> int:

@@ -34,7 +34,7 @@ def add_routes(app: web.Application, kv: Client, visitors: Visitors) -> None:
 async def _is_well(kv: Client) -> bool:
     with anyio.move_on_after(ANSWER_S):
         try:
-            return bool((await kv.status()).get("ready", True))  # older nodes do not say
+            return bool((await kv.status())["ready"])
         except KvError as error:
             return "login_required" in error.fields.get("codes", ())  # a server without a key cannot ask
     return False

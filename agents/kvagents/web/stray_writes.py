@@ -44,6 +44,6 @@ async def review(kv: Client, written: Mapping[Path, tuple[Any, Written]]) -> dic
 
 
 async def _restate(kv: Client, agent: str, paths: list[Path]) -> None:
-    with suppress(Failed, KvError):  # it is simulated, or of an older version
+    with suppress(Failed, KvError):  # it may be simulated
         async with ask(kv, agent, RESTATE, {"paths": paths}) as answer:
             await anext(answer, None)

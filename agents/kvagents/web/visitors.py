@@ -221,13 +221,9 @@ class Visitors:
             visitor.end()
 
     async def _check_secured(self) -> None:
-        try:
-            if self._is_secured or not await _is_admitted(self._kv) or await self._kv.trust.get() is not None:
-                self._is_secured = True
-                self._shared.end()
-        except KvError as error:
-            if error.code != "too_old":  # such a node has no users
-                raise
+        if self._is_secured or not await _is_admitted(self._kv) or await self._kv.trust.get() is not None:
+            self._is_secured = True
+            self._shared.end()
 
     async def _open(self, key: bytes, user: str, secret: str, address: str) -> Visitor:
         """Return the session with this key, opening it if necessary.

@@ -35,8 +35,8 @@ class Progress(msgspec.Struct, frozen=True):
 
     last_write: Dot | None = None
     sent_ms: int | None = None
-    asks: tuple[str, ...] | None = None
-    """The hosts from which the sender wants a heartbeat; see ``remote_hosts``. Release 0.8 lacks the field."""
+    asks: tuple[str, ...] = ()
+    """The hosts from which the sender wants a heartbeat; see ``remote_hosts``."""
 
 
 decode_heartbeat: Final = msgspec.msgpack.Decoder(Heartbeat).decode

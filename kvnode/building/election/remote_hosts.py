@@ -7,8 +7,6 @@ it. So the links alone decide whether it is alive, and the election's rules are 
 Heartbeats are lost when a link breaks. Therefore, after any change of the routes, a host *asks* each remote host for a
 heartbeat until one arrives. It also asks a host whose heartbeat has expired, for example after a stall. Heartbeats
 that ask or answer always cross.
-
-Release 0.8 expects every heartbeat. While a remote host runs it, none is marked.
 """
 
 from __future__ import annotations
@@ -35,8 +33,6 @@ class RemoteHosts:
         self._remote: set[str] = set()
         self._heard: Set[str] = frozenset()
         self._asked: set[str] = set()
-        self._outdated: Final[set[str]] = set()
-        """The hosts whose release expects every heartbeat."""
         self._crossed: Heartbeat | None = None
         """The last heartbeat that was not marked, or None if the next one has to cross in any case."""
         self._crossed_at = -math.inf
@@ -60,19 +56,15 @@ class RemoteHosts:
         self._remote = set()
         self._crossed = None
 
-    def on_heartbeat(self, host: str, asks: tuple[str, ...] | None) -> None:
+    def on_heartbeat(self, host: str, asks: tuple[str, ...]) -> None:
         """Record another host's heartbeat, with the hosts that it `asks`."""
         self._asked.discard(host)
-        if asks is None:
-            self._outdated.add(host)
-            return
-        self._outdated.discard(host)
         if self._name in asks:
             self._crossed = None
 
     def presumed_alive(self) -> set[str]:
         """Return the hosts whose last heartbeat stays valid."""
-        return self._remote - self._outdated
+        return set(self._remote)
 
     def asked(self) -> tuple[str, ...]:
         """Return the hosts from which this one wants a heartbeat."""
@@ -80,8 +72,7 @@ class RemoteHosts:
 
     def on_send(self, heartbeat: Heartbeat, now: float) -> bool:
         """Record that this host sends a heartbeat. Return True if it has to cross metered links."""
-        is_expected = bool(self._asked or self._remote & self._outdated)
-        if heartbeat == self._crossed and not is_expected and now < self._crossed_at + REFRESH_S:
+        if heartbeat == self._crossed and not self._asked and now < self._crossed_at + REFRESH_S:
             return False
         self._crossed = heartbeat
         self._crossed_at = now

@@ -40,7 +40,7 @@ async def lead(console: Console, name: str, length_s: float) -> None:
             return
         with link.limit():
             await link.client.delete(CHOSEN, expect=[written.dot], ack="memory")
-    raise CliError(f"{name} has not taken the lead, because it has a fault or runs an older release; see kv errors")
+    raise CliError(f"{name} has not taken the lead, because it has a fault; see kv errors")
 
 
 def _check_can_lead(name: str, status: dict[str, object]) -> None:

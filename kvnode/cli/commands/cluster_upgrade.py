@@ -31,7 +31,6 @@ from kvnode.data.upgrade import CLAIM, UpgradeState
 LEASE_S: Final = 60.0
 RENEW_S: Final = 5.0
 POLL_S: Final = 0.2
-HINT_AFTER_S: Final = 20.0
 _STDERR: Final = 2
 _COLUMNS: Final = {"NODE": "node", "BEFORE": "before", "AFTER": "after", "STATE": "state"}
 
@@ -101,7 +100,6 @@ def _plan(status: dict[str, Any], names: Sequence[str]) -> dict[str, str | None]
     """Return the nodes in upgrade order, with their versions. The connected node goes last."""
     if "members" not in status:
         raise CliError("only an operator can upgrade the cluster", Exit.REFUSED)
-    # Older nodes report only their direct links.
     peers = [peer for peer in status["peers"] if peer.get("reachable") or peer["state"] == "linked"]
     versions = {peer["name"]: peer.get("software") for peer in peers}
     versions[status["node"]] = status.get("software")
@@ -162,7 +160,6 @@ class Rollout:
     async def _turn(self, name: str) -> dict[str, Any]:
         self._claim = self._claim | {"node": name}
         self._renew_now.set()
-        hint_at: float | None = anyio.current_time() + HINT_AFTER_S
         with anyio.move_on_after(self._wait_s):
             while True:
                 answer = await self._answer(name)
@@ -170,11 +167,6 @@ class Rollout:
                     return answer
                 if answer.get("state") == UpgradeState.FAILED:
                     raise CliError(f"{name} was not restarted: {answer.get('error')}", Exit.REFUSED)
-                if answer:
-                    hint_at = None
-                elif hint_at is not None and anyio.current_time() > hint_at:
-                    hint_at = None
-                    complain(f"no answer yet. If {name} is too old for this command: systemctl restart kvnode-{name}")
                 await anyio.sleep(POLL_S)
         message = f"{name} was not ready within {self._wait_s:g} s; check its log. The nodes after it are unchanged"
         raise CliError(message, Exit.UNREACHABLE)

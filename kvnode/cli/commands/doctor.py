@@ -126,8 +126,6 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
             more = [_finding(*found) for found in (*await agent_findings(client), *await host_findings(client))]
             if house is not None or _is_here(address):
                 more += [_finding(*row) for row in await machine_findings(client, config, house)]
-            if address.startswith("unix:"):
-                more += _older_than_this_command(await client.status())
             acknowledged = await acknowledged_messages(client)
             removal = [finding for finding in answer["findings"] if finding["area"] == "removed"]
             findings = removal or [*answer["findings"], *more]  # all else follows from a removal
@@ -172,16 +170,6 @@ def _is_here(address: str) -> bool:
     from kvnode.client import parse_address
 
     return parse_address(address).is_loopback
-
-
-def _older_than_this_command(status: dict[str, Any]) -> list[dict[str, Any]]:
-    """Up to release 0.4.6, a node does not notice that it has been upgraded."""
-    from kvnode.building.health.findings import of_installation
-    from kvnode.data.system.versions import installed_version
-
-    if "ready" in status or not status.get("software"):
-        return []
-    return [asdict(finding) for finding in of_installation(status, installed_version())]
 
 
 def _address_of(config: NodeConfig) -> str:

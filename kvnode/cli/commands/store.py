@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
@@ -211,7 +211,6 @@ def _written(target: str, of: str) -> dict[str, Any]:
 
 async def fetch_backup(console: Console, target: str, *, force: bool) -> str:
     """Fetch a backup from a running node, and return the node's name."""
-    from kvnode.client import KvError
     from kvnode.security.statements import encode_all
     from kvnode.store.backup import receive
 
@@ -222,9 +221,8 @@ async def fetch_backup(console: Console, target: str, *, force: bool) -> str:
                     async for chunk in chunks:
                         file.write(chunk)
                         progress.show(f"{size_text(file.tell())} received")
-        with suppress(KvError):  # older nodes do not support this request
-            trust = await link.client.trust.get()
-            _save_members(target, b"" if trust is None else encode_all(list(trust)))
+        trust = await link.client.trust.get()
+        _save_members(target, b"" if trust is None else encode_all(list(trust)))
         return link.client.node
 
 

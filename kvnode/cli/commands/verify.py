@@ -30,7 +30,7 @@ MEANING: Final = {
     "behind": "differs: changes are in transit",
     "diverged": "DIVERGED: both know the same changes, but these paths differ",
     "unlinked": "not linked, so not compared",
-    "silent": "did not answer; it may run an older version",
+    "silent": "did not answer",
 }
 _CODES: Final = {
     "equal": Exit.OK,

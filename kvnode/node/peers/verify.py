@@ -1,7 +1,7 @@
 """``kv verify``: compares a subtree with the peers' copies, over the existing links.
 
 The queries are those of settle (:mod:`kvnode.core.reconcile`), but they travel in the link layer, like pings. The
-replica never sees them, and they repair nothing. Older nodes ignore them.
+replica never sees them, and they repair nothing.
 
 Trees routinely differ while changes are in flight. A difference counts as *diverged* only if the same keys still have
 the same two fingerprints after both nodes have learned everything that either knew at the earlier comparison. By then,

@@ -590,16 +590,6 @@ def test_a_peer_that_does_not_know_of_more_links_hears_all_of_them() -> None:
     assert not [s for m in new.took(Ack) for s in m.states if s.name == "A" and s.links is not None]
 
 
-def test_links_of_a_greeting_count_until_an_acknowledgement_tells_them() -> None:
-    """As nodes of 0.1 send it."""
-    net = Net("A")
-    stranger = Stranger(net, "A", "Y", links=(("B", 5),))
-    assert net["A"].links[stranger.link].neighbours.links == {("B", 5)}
-    stranger.introduce()
-    stranger.send(Ack((AckState("Y", stranger.session, 1, {}, (), (("A", 1),)),)))
-    assert net["A"].links[stranger.link].neighbours.links == {("A", 1)}
-
-
 def test_more_links_than_there_can_be_end_the_link() -> None:
     net = Net("A", limits=Limits(names=10))
     stranger = Stranger(net, "A", "Y")

@@ -268,7 +268,7 @@ async def _get_key(client: Client, trust: TrustSet, agent: Newcomer, *, wait: bo
     complain(f"waiting; {ASK}{agent.admit_command}")
     known = b""
     while not agent_keys.take_if_admitted(agent.folder, trust):
-        await anyio.sleep(LOOK_AGAIN_S)  # older nodes do not wait for a change
+        await anyio.sleep(LOOK_AGAIN_S)  # a node that is unavailable fails at once
         with suppress(Unavailable):
             known = await client.trust.update(trust.take, known, wait=True)
     return True

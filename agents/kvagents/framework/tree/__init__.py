@@ -2,8 +2,8 @@
 
 Each of the three has one main module, with helpers beside it:
 
-* ``follower`` delivers changes to bindings. It uses ``subscriptions``, ``change_queue``, ``reverts`` and
-  ``single_streams``. ``point_index`` and ``targets`` build on it.
+* ``follower`` delivers changes to bindings. It uses ``subscriptions``, ``change_queue`` and ``reverts``.
+  ``point_index`` and ``targets`` build on it.
 * ``writer`` stores values. It uses ``unsynced``, and ``volatile`` builds on it.
 * ``reporter`` publishes errors, points and the status. It uses ``report``, ``pace``, ``declarations``,
   ``source_writes``, ``down_list``, ``liveness``, ``outages`` and ``silence``. ``grants`` builds on it.

@@ -7,8 +7,6 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
 
-import anyio
-
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, KvError
@@ -22,8 +20,6 @@ class Subscriber:
     on_item: Callable[[WatchItem], None]
     config: Path
     on_fenced: Callable[[Change], None] | None = None
-    scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
-    """Ends the subscriber's own stream, if it has one."""
     is_reading: bool = False
     """True if it only makes readings of events, and heeds their age."""
 

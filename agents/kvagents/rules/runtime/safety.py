@@ -116,7 +116,7 @@ class Safety:
             if not self._engine.is_ignored(hold, rule):
                 self._ignored_since.pop(hold.path, None)
             elif now >= self._ignored_since.setdefault(hold.path, now) + ENFORCED_S:
-                why = "it is down, cut off, or of release 0.2"
+                why = "it is down or cut off"
                 return RuleError("not_held", f"no agent enforces the hold on {hold.src}: {why}")
         if not holds:
             for path in [path for path in self._ignored_since if path[-1] == rule.author]:

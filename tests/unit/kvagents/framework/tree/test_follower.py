@@ -9,7 +9,6 @@ import pytest
 
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.follower import LINGER_S, Follower
-from kvnode.client import Client, Refused
 from kvnode.core.path import Path
 from tests.support.virtual_node import VirtualNode, on_trio
 
@@ -33,23 +32,4 @@ async def test_a_new_path_does_not_wait_for_an_unused_one_to_be_dropped():
         assert (heard[0].value, (await kv.status())["clients"]["followed"]) == (1, 2)
         await anyio.sleep(2 * LINGER_S)
         assert (await kv.status())["clients"]["followed"] == 1
-        tasks.cancel_scope.cancel()
-
-
-async def test_a_subscription_from_before_the_fallback_to_single_streams_can_end(monkeypatch: pytest.MonkeyPatch):
-    def follow(*_: Any) -> None:
-        raise Refused("too_old", "the node is too old for following several patterns in one stream")
-
-    monkeypatch.setattr(Client, "follow", follow)
-    node, heard = VirtualNode(), list[Any]()
-    async with node.connect() as kv, anyio.create_task_group() as tasks:
-        follower = Follower(kv, Watcher())
-        end = follower.subscribe(A, heard.append, config=A)
-        tasks.start_soon(follower.run)
-        await anyio.sleep(1)
-        assert len(heard) == 1
-        end()
-        node.put("a", 1)
-        await anyio.sleep(1)
-        assert len(heard) == 1
         tasks.cancel_scope.cancel()
