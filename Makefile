@@ -96,19 +96,19 @@ proof-mutants: $(DEV) ## do the tests notice 100 wrong lines, drawn with SEED=1?
 	@PYTHONHASHSEED=1 $(BIN)/python -m tests.mutants --seed $(SEED) $(ARGS)
 
 sim: $(DEV) ## simulate random clusters, SEEDS=1..100, and check all laws
-	@$(BIN)/python -m kvnode.testing.sim --seeds $(SEEDS)
+	@$(BIN)/python -m tests.harness.sim --seeds $(SEEDS)
 
 houses: $(DEV) ## simulate random houses with agents and devices, SEEDS=1..100, and check all laws
 	@$(BIN)/python -m kvhouse.testing --seeds $(SEEDS)
 
 torture: $(DEV) ## real nodes under load, killed and cut off for MINUTES=5; with namespaces if run as root
-	@$(BIN)/python -m kvnode.testing.torture --minutes $(MINUTES)
+	@$(BIN)/python -m tests.harness.torture --minutes $(MINUTES)
 
 damage: $(DEV) ## real nodes whose stores are broken, ROUNDS=200 times: do they heal?
-	@$(BIN)/python -m kvnode.testing.damage_run --rounds $(ROUNDS)
+	@$(BIN)/python -m tests.harness.damage_run --rounds $(ROUNDS)
 
 soak: $(DEV) ## real nodes under load and churn for MINUTES=5: does anything grow?
-	@$(BIN)/python -m kvnode.testing.soak --minutes $(MINUTES)
+	@$(BIN)/python -m tests.harness.soak --minutes $(MINUTES)
 
 bench: $(BENCH) ## measure side by side with redis, nats, etcd, mosquitto, where installed; half an hour
 	@$(BIN)/python -m bench $(ARGS)

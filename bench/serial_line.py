@@ -15,10 +15,10 @@ from kvagents.framework.running.registry import load
 from kvagents.framework.running.run import serve
 from kvnode.cli.benchmark.timing import in_flight, median_ms
 from kvnode.client import Client, Put, connect
-from kvnode.testing.cable import Cable, Noise
 from kvnode.testing.processes import NodeProcess
 from kvnode.transport.tasks import background_tasks
 from kvsat.wire.frames import DATA, HEADER, Splitter
+from tests.harness.cable import Cable, Noise
 
 COPY_S = 15
 IDLE_S = 60

@@ -27,8 +27,8 @@ from kvnode.codec.peer import Encoder
 from kvnode.core.effects import Send
 from kvnode.core.path import Path as TreePath
 from kvnode.testing.console import command_parser, each_seed, say, seed_range
-from kvnode.testing.sim.host import Process
-from kvnode.testing.sim.run import run
+from tests.harness.sim.host import Process
+from tests.harness.sim.run import run
 
 _PORT = re.compile(r"(?<=127\.0\.0\.1):\d+")
 """The kernel picks the ports, and some errors name them."""

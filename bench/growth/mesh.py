@@ -1,7 +1,7 @@
 """Real replicas on a virtual network: computation takes no time, and every message goes through the codec.
 
 What a cluster of many nodes sends and computes can be measured this way on one small machine. It is the simulator
-(`kvnode.testing.sim`) without faults and without the checks of all laws after each event, which cost far more than
+(`tests.harness.sim`) without faults and without the checks of all laws after each event, which cost far more than
 what is to be measured: nodes (the pure core, with the liveness probes of the node), disks that sync after a fixed
 time, and links with a fixed latency. Bytes are those of the frames, without TLS, TCP and IP. CPU is that of the core
 and the codec; sockets, event loop and store are not in it.

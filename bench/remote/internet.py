@@ -16,8 +16,8 @@ from itertools import count
 from pathlib import Path
 from typing import Any, Final
 
-from kvnode.testing.torture.namespaces import entering, held_namespace
 from kvnode.transport.address import DEFAULT_PORT
+from tests.harness.torture.namespaces import entering, held_namespace
 
 PUBLIC: Final = "198.51.100"
 FORGETS_AFTER_S: Final = 90

@@ -1,1 +1,1 @@
-"""Tools for testing kvnode and programs that use it: contract suites, test nodes and the simulator."""
+"""The tools that ``kvhouse.testing`` and the tests of agents share, such as nodes as processes."""

@@ -15,9 +15,9 @@ from kvnode.core.ticks import Ticks
 from kvnode.store.files import PAGE_BYTES
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.wal_store import WalStore
-from kvnode.testing.store_bench import INC, persist
 from tests.cli.conftest import Result
 from tests.cli.fake import FakeClient
+from tests.harness.store_bench import INC, persist
 from tests.support.records import entries, path_of, store_of, version
 from tests.support.stores import copied, held
 

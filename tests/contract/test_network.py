@@ -16,9 +16,9 @@ from typing import Final
 import pytest
 
 from kvnode.testing.processes import environment
-from kvnode.testing.torture.namespaces import why_not
-from kvnode.testing.torture.network import Cut, Network, between, one_way, partition
-from kvnode.testing.torture.networks import open_network
+from tests.harness.torture.namespaces import why_not
+from tests.harness.torture.network import Cut, Network, between, one_way, partition
+from tests.harness.torture.networks import open_network
 
 HOSTS: Final = ("a", "b", "c", "d")
 WAIT_S: Final = 30.0
@@ -177,7 +177,7 @@ def test_the_shapes() -> None:
 
 LEFT_ALONE: Final = """
 import signal, subprocess, sys
-from kvnode.testing.torture.networks import open_network
+from tests.harness.torture.networks import open_network
 with open_network(["a", "b"], "namespaces") as network:
     child = subprocess.Popen([*network.place("a").wrapper, "sh", "-c", "echo $$; exec sleep 1000"])
     sys.stdin.read()

@@ -17,10 +17,10 @@ from kvnode.store.base import Store, StoreFull
 from kvnode.store.memory import MemoryDisk, MemoryStore
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.wal_store import WalStore
-from kvnode.testing import store_contract, store_upkeep_contract
-from kvnode.testing.store_bench import Bench
-from kvnode.testing.store_contract import CONTRACT, Check
-from kvnode.testing.store_upkeep_contract import UPKEEP
+from tests.harness import store_contract, store_upkeep_contract
+from tests.harness.store_bench import Bench
+from tests.harness.store_contract import CONTRACT, Check
+from tests.harness.store_upkeep_contract import UPKEEP
 from tests.support.stores import files_limited
 
 SHORT_PAGE = 64

@@ -22,13 +22,13 @@ from kvnode.core.ticks import Ticks
 from kvnode.store.base import StoreLocked
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.wal_store import WalStore
-from kvnode.testing.store_bench import INC, Held, persist, read_all, refused
+from tests.harness.store_bench import INC, Held, persist, read_all, refused
 
 COMMITTER = """
 import sys
 from kvnode.store import LoggedStore, SqliteStore
 from kvnode.core.ticks import Ticks
-from kvnode.testing.store_bench import INC, persist
+from tests.harness.store_bench import INC, persist
 
 store = LoggedStore(sys.argv[1], log_bytes=int(sys.argv[2])) if int(sys.argv[2]) else SqliteStore(sys.argv[1])
 count, each = map(int, sys.argv[3:5])
@@ -49,7 +49,7 @@ IO_ERROR = """
 import resource, sys
 from kvnode.store.base import StoreIOError
 from kvnode.store.sqlite import SqliteStore
-from kvnode.testing.store_bench import persist
+from tests.harness.store_bench import persist
 
 store = SqliteStore(sys.argv[1])
 store.load()

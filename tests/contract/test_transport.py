@@ -12,13 +12,13 @@ import pytest
 
 from kvnode.security.certificates import acceptor, dialler
 from kvnode.security.keys import PrivateKey
-from kvnode.testing.transport_contract import CONTRACT, Check
 from kvnode.transport.address import Address
 from kvnode.transport.base import Transport
 from kvnode.transport.connection import Connection, ConnectionClosed, DialFailed
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tcp import TcpTransport
 from kvnode.transport.tls import TlsListener, start_tls
+from tests.harness.transport_contract import CONTRACT, Check
 
 pytestmark = pytest.mark.anyio
 

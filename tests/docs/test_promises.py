@@ -11,7 +11,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/explanation/promises.md").read_text(encoding="utf-8")
-COMMANDS = sorted(set(re.findall(r"`python -m (kvnode\.testing\.[\w.]+)((?: [^`]+)?)`", PAGE)))
+COMMANDS = sorted(set(re.findall(r"`python -m (tests\.harness\.[\w.]+)((?: [^`]+)?)`", PAGE)))
 
 
 def test_every_test_that_is_named_exists() -> None:
@@ -29,7 +29,7 @@ def test_every_scenario_that_is_named_exists() -> None:
 
 def test_every_law_that_is_named_exists() -> None:
     named = set(re.findall(r"\*([a-z]+)\*", " ".join(re.findall(r"laws? \*.*?[;|]", PAGE))))
-    code = "".join(file.read_text(encoding="utf-8") for file in (ROOT / "kvnode/testing/sim").glob("*.py"))
+    code = "".join(file.read_text(encoding="utf-8") for file in (ROOT / "tests/harness/sim").glob("*.py"))
     assert named
     assert [law for law in sorted(named) if f'("{law}"' not in code and f'"{law}",' not in code] == []
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.sim.mutants.catalogue import MUTANTS
 from tests.docs.sources import PAGES, ROOT, SOURCES, read
+from tests.harness.sim.mutants.catalogue import MUTANTS
 
 PAGE = (ROOT / "docs/internals/rules.md").read_text(encoding="utf-8")
 RULES = dict(re.findall(r"^### (R\d+) (.*?)(?=^##|\Z)", PAGE, re.MULTILINE | re.DOTALL))

@@ -169,7 +169,7 @@ SETTINGS = {
     ),
     "how-to/upgrade": Setting(),
     "install": Setting(),
-    "internals/debug-a-seed": Setting(("python -m kvnode.testing.sim --seed 3 --no-shrink | sed '$d' > lost.txt",)),
+    "internals/debug-a-seed": Setting(("python -m tests.harness.sim --seed 3 --no-shrink | sed '$d' > lost.txt",)),
     "reference/http": Setting(
         ("kv set home.attic.temp 21.5", "kv web --listen 127.0.0.1:{port}"),
         {"27580": "{port}", "curl ": "curl --noproxy '*' --fail --retry 20 --retry-connrefused ", "-u eva:TOKEN": ""},

@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 
 from kvnode.node.upkeep.partitions import LEAST_MS
-from kvnode.testing.torture.network import between
-from kvnode.testing.torture.networks import open_network
 from tests.docs.console import Foreground
 from tests.docs.walk import TIMEOUT_S, Host, Walk
+from tests.harness.torture.network import between
+from tests.harness.torture.networks import open_network
 from tests.support.nodes import linked, wait_for
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(900)]

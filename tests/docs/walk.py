@@ -15,10 +15,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from kvnode.testing.processes import NodeProcess, environment, free_port
-from kvnode.testing.torture.network import Place
 from tests.docs.console import RETRY_S, Foreground, readers_path, unwrapped
 from tests.docs.sources import ROOT
 from tests.docs.unrun import to_run
+from tests.harness.torture.network import Place
 
 TIMEOUT_S = 120
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import anyio
 import pytest
 
-from kvnode.testing.soak.run import SoakPlan, soak
+from tests.harness.soak.run import SoakPlan, soak
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
 

@@ -19,10 +19,10 @@ from kvnode.store.files import PAGE_BYTES
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_frames import MAGIC
-from kvnode.testing.damage import ALL_DAMAGE, FILE_DAMAGE, LOG_DAMAGE, flip_page_header, garbage, remove_all
-from kvnode.testing.damage_run import NotHealed, Trial, one_round
 from kvnode.testing.processes import NodeProcess, environment, free_port
-from kvnode.testing.store_bench import persist
+from tests.harness.damage import ALL_DAMAGE, FILE_DAMAGE, LOG_DAMAGE, flip_page_header, garbage, remove_all
+from tests.harness.damage_run import NotHealed, Trial, one_round
+from tests.harness.store_bench import persist
 from tests.support.nodes import ask, dump_of, put, status, values, wait_for
 from tests.support.records import store_of
 
@@ -69,7 +69,7 @@ def test_what_breaks_on_one_of_three_nodes_heals(tmp_path: Path, monkeypatch: py
         found = check(str(b.data / FILE_NAME))
         assert (found.errors, {finding.kind for finding in found.findings}) == (0, {"kept"})
         b.start()
-        monkeypatch.setattr("kvnode.testing.damage_run.WAIT_S", 0.5)
+        monkeypatch.setattr("tests.harness.damage_run.WAIT_S", 0.5)
         trial.expected["d.never"] = 1
         with pytest.raises(NotHealed, match=r"d\.never"):
             trial.until_healed()

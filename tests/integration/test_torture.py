@@ -13,11 +13,11 @@ import anyio
 import pytest
 
 from kvnode.client import Client, Put, connect
-from kvnode.testing.torture.checker.evidence import parse_dump
-from kvnode.testing.torture.cluster import Cluster, is_quiet, running_cluster
-from kvnode.testing.torture.network import partition
-from kvnode.testing.torture.networks import open_network
-from kvnode.testing.torture.run import Config, torture
+from tests.harness.torture.checker.evidence import parse_dump
+from tests.harness.torture.cluster import Cluster, is_quiet, running_cluster
+from tests.harness.torture.network import partition
+from tests.harness.torture.networks import open_network
+from tests.harness.torture.run import Config, torture
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

@@ -68,6 +68,8 @@ def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
         name.removeprefix("agents/").removeprefix("firmware/").replace("schema/", "kvnode/schema/") for name in tracked
     }
     assert expected <= inside
+    tools = {name.removeprefix("kvnode/testing/") for name in inside if name.startswith("kvnode/testing/")}
+    assert tools == {"__init__.py", "console.py", "inprocess.py", "processes.py", "served.py", "shrinking.py"}
     assert not [name for name in inside if "__pycache__" in name or name.endswith(".pyc")]
     assert {"kvnode/py.typed", "kvagents/py.typed", "kvnode/schema/node.schema.json"} <= inside
 
@@ -92,8 +94,6 @@ def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     assert {"key": "name", "value": "a", "origin": "--name"} in map(json.loads, listed.splitlines())
     run([*uv, f"{wheel}[all]"], tmp_path)
     run([python, "-c", IMPORT_ALL], tmp_path)
-    assert "seed 1: ok" in run([python, "-m", "kvnode.testing.sim", "--seed", "1"], tmp_path)
-    run([python, "-m", "kvnode.testing.torture", "--help"], tmp_path)
 
 
 IMPORT_ALL = """

@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError, run
-from kvnode.testing.cable import Cable
 from kvnode.testing.processes import NodeProcess
 from tests.docs.unrun import commands_of
+from tests.harness.cable import Cable
 from tests.house.test_moving_in import folder_of, stored
 from tests.package.podman import PROOF, Podman, eventually
 from tests.support.nodes import wait_for

@@ -18,8 +18,8 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError, run
-from kvnode.testing.cable import Cable
 from tests.docs.console import unwrapped
+from tests.harness.cable import Cable
 from tests.package.podman import Podman, eventually
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800), pytest.mark.needs("podman", "runc", "script", "unshare")]

@@ -21,7 +21,7 @@ from kvnode.store.base import StoreFull
 from kvnode.store.memory import MemoryDisk, MemoryStore
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.wal_store import WalStore
-from kvnode.testing.store_bench import Held, read_all, refused
+from tests.harness.store_bench import Held, read_all, refused
 from tests.support.stores import files_limited
 
 keys = st.sampled_from([b"", b"\0", b"a", b"a\0", b"b", b"\xff"]) | st.binary(max_size=3)

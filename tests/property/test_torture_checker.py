@@ -15,8 +15,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvnode.testing.torture.checker import check
-from kvnode.testing.torture.history import Fault, Info, Invoke, Mark, Ok, Record, Seen, Watching, WriteOf
+from tests.harness.torture.checker import check
+from tests.harness.torture.history import Fault, Info, Invoke, Mark, Ok, Record, Seen, Watching, WriteOf
 from tests.support.tale import dump
 
 PATHS = ("x", "y", "z")

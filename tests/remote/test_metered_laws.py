@@ -8,7 +8,7 @@ import pytest
 
 from kvnode.core.messages import METERED
 from kvnode.core.replica import Replica
-from kvnode.testing.sim import host, run
+from tests.harness.sim import host, run
 
 
 def metered_replica(name, *, limits, **options):

@@ -15,7 +15,7 @@ import pytest
 from bench.remote.internet import FORGETS_AFTER_S, Host, Internet, until
 from kvnode.client import NotFound
 from kvnode.client.sync import connect
-from kvnode.testing.torture.namespaces import entering
+from tests.harness.torture.namespaces import entering
 
 pytestmark = [pytest.mark.proof, pytest.mark.needs("unshare", "nsenter", "ip", "nft"), pytest.mark.timeout(1500)]
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.cable import Cable
 from kvnode.testing.processes import NodeProcess
+from tests.harness.cable import Cable
 from tests.support.commands import kv_here
 
 __all__ = ["kv_here"]

@@ -11,10 +11,10 @@ import msgpack
 import pytest
 
 import kvsat.wire
-from kvnode.testing.cable import Cable, Noise
 from kvnode.transport.address import parse_peer
 from kvnode.transport.serial_line import SerialLine
 from kvnode.transport.serial_port import read_key
+from tests.harness.cable import Cable, Noise
 from tests.serial.virtual_line import exchanges
 
 MICROPYTHON = "micropython"

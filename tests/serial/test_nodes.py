@@ -12,7 +12,7 @@ from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import NODE
 from kvnode.security.trustset import add_admin, new_set
-from kvnode.testing.cable import Cable, Noise
+from tests.harness.cable import Cable, Noise
 from tests.serial.nodes import node, until_peer, until_value, value_at
 
 pytestmark = [pytest.mark.anyio, pytest.mark.parametrize("anyio_backend", ["asyncio"])]

@@ -17,14 +17,14 @@ import pytest
 from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.doctor import examine_stopped
-from kvnode.testing import transport_contract as contract
-from kvnode.testing.cable import Cable
 from kvnode.testing.processes import run_kv
 from kvnode.transport.address import Address, LineSettings, parse_peer
 from kvnode.transport.connection import DialFailed
 from kvnode.transport.serial import SerialTransport
 from kvnode.transport.serial_line import TEXT_LINES_PER_MINUTE, SerialLine
 from kvnode.transport.serial_port import PortError, SerialPort, read_key
+from tests.harness import transport_contract as contract
+from tests.harness.cable import Cable
 
 pytestmark = pytest.mark.anyio
 one_backend = pytest.mark.parametrize("anyio_backend", ["asyncio"])

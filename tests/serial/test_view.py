@@ -15,7 +15,7 @@ from kvnode.node.config.view import expand_view
 from kvnode.node.diagnosis.findings import of_status
 from kvnode.node.errors import StartError
 from kvnode.node.startup import opened
-from kvnode.testing.cable import Cable
+from tests.harness.cable import Cable
 from tests.serial.nodes import node, until_value, value_at
 
 pytestmark = pytest.mark.anyio

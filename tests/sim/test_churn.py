@@ -1,5 +1,5 @@
 """Delete and write again: nothing that a node keeps grows with the number of changes. The long form has a million
-cycles, ``python -m kvnode.testing.sim --churn 1000000``.
+cycles, ``python -m tests.harness.sim --churn 1000000``.
 """
 
 from __future__ import annotations
@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from kvnode.core.gc import GarbageCollector
-from kvnode.testing.sim.churn import churn
+from tests.harness.sim.churn import churn
 
 
 def test_nothing_grows() -> None:

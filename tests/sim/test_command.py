@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.sim import PlanError, SimStep, generate, laws, parse
-from kvnode.testing.sim import __main__ as command
-from kvnode.testing.sim.world import World
+from tests.harness.sim import PlanError, SimStep, generate, laws, parse
+from tests.harness.sim import __main__ as command
+from tests.harness.sim.world import World
 
 main = command.main
 
@@ -51,7 +51,7 @@ def test_a_failing_seed_is_named_and_shrunk(
     out = capsys.readouterr().out
     assert "seed 3: BROKEN lost" in out
     assert "failed seeds: 3 4" in out
-    assert "replay: python -m kvnode.testing.sim --seed " in out
+    assert "replay: python -m tests.harness.sim --seed " in out
     assert "shrunk to 1 steps" in out
     text = out.partition("--plan runs it:\n")[2].partition("  lost at ")[0]
     plan = parse(text)

@@ -6,9 +6,9 @@ from collections import Counter
 
 import pytest
 
-from kvnode.testing.sim import Config, run
-from kvnode.testing.sim import __main__ as command
-from kvnode.testing.sim.happened import ALL
+from tests.harness.sim import Config, run
+from tests.harness.sim import __main__ as command
+from tests.harness.sim.happened import ALL
 
 LARGE = {"more than twelve nodes", "link between partial replicas"}
 TRY_FIRST = {5, 16, 18, 23, 27, 31, 36, 39, 40, 43, 52}
@@ -42,6 +42,6 @@ def test_a_long_run_in_which_a_fault_did_nothing_fails(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(command, "LONG", 2)
-    monkeypatch.setattr("kvnode.testing.sim.coverage.ALL", frozenset())  # no marks are missed
+    monkeypatch.setattr("tests.harness.sim.coverage.ALL", frozenset())  # no marks are missed
     assert command.main(["--seeds", "1..2", "--jobs", "1"]) == 1
     assert "BROKEN faults: 2 seeds should show every fault effect" in capsys.readouterr().out

@@ -11,11 +11,11 @@ import pytest
 from kvnode.core import coverage, state
 from kvnode.core.entry import Merged, Siblings, Version
 from kvnode.core.gc import GarbageCollector
-from kvnode.testing.sim import __main__ as command
-from kvnode.testing.sim import laws, run
-from kvnode.testing.sim.mutants import MUTANTS, Mutant, NotPlanted, Patch, catch, planted
-from kvnode.testing.sim.mutants.hunting import TRACES, Run, races, trace
-from kvnode.testing.sim.mutants.merging import merge_by_arrival
+from tests.harness.sim import __main__ as command
+from tests.harness.sim import laws, run
+from tests.harness.sim.mutants import MUTANTS, Mutant, NotPlanted, Patch, catch, planted
+from tests.harness.sim.mutants.hunting import TRACES, Run, races, trace
+from tests.harness.sim.mutants.merging import merge_by_arrival
 
 SHORT_SEED = 31
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -17,9 +17,9 @@ from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Ticks
 from kvnode.node.clients import watch
 from kvnode.node.clients.watch import WatchStream
-from kvnode.testing.sim import parse, run_plan
-from kvnode.testing.sim.disk import Disk
-from kvnode.testing.sim.releases import TOO_NEW, Dialect
+from tests.harness.sim import parse, run_plan
+from tests.harness.sim.disk import Disk
+from tests.harness.sim.releases import TOO_NEW, Dialect
 
 INC = "A~0123456789abcdef"
 HELLO = Hello(1, 1, "kvnode", "A", 7, None, (), ("behind",), None, 5, ())

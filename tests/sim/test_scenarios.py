@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.sim.scenario import play
+from tests.harness.sim.scenario import play
 
 FILES = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 

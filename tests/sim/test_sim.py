@@ -16,12 +16,12 @@ from pathlib import Path
 import pytest
 
 from kvnode.core import coverage
-from kvnode.testing.sim import Config, Plan, SimReport, SimStep, generate, parse, run, run_plan, shrink
-from kvnode.testing.sim.faults import FAULTS
-from kvnode.testing.sim.happened import ALL as EFFECTS
-from kvnode.testing.sim.plan import HostPlan, hang_together
-from kvnode.testing.sim.scenario import play
-from kvnode.testing.sim.steps import KINDS
+from tests.harness.sim import Config, Plan, SimReport, SimStep, generate, parse, run, run_plan, shrink
+from tests.harness.sim.faults import FAULTS
+from tests.harness.sim.happened import ALL as EFFECTS
+from tests.harness.sim.plan import HostPlan, hang_together
+from tests.harness.sim.scenario import play
+from tests.harness.sim.steps import KINDS
 
 SEEDS = int(os.environ.get("SIM_SEEDS", "66"))
 PARTS = 3
@@ -128,7 +128,7 @@ def test_the_trace_does_not_depend_on_hash_seeds() -> None:
     lines = set()
     for hash_seed in ("0", "1", "4711"):
         done = subprocess.run(
-            [sys.executable, "-m", "kvnode.testing.sim", "--seeds", "1..6", "--hashes"],
+            [sys.executable, "-m", "tests.harness.sim", "--seeds", "1..6", "--hashes"],
             env={**os.environ, "PYTHONHASHSEED": hash_seed},
             cwd=HERE.parents[1],
             capture_output=True,

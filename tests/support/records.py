@@ -11,7 +11,7 @@ from kvnode.core.entry import Version, body_of, encode_record
 from kvnode.core.path import Path as KvPath
 from kvnode.core.ticks import Dot
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.store_bench import INC
+from tests.harness.store_bench import INC
 
 COUNT = 300
 """Entries of the store that tests look at."""

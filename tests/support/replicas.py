@@ -1,6 +1,6 @@
 """A tiny deterministic net of replicas in one process: their own clock, memory stores, every message through the codec.
 
-For tests of one rule in its smallest form; the simulator in `kvnode.testing.sim` is for random worlds. Nothing is
+For tests of one rule in its smallest form; the simulator in `tests.harness.sim` is for random worlds. Nothing is
 random here, nothing waits: time passes in :meth:`Net.run` only, and :meth:`Net.flow` carries out what is due now.
 """
 

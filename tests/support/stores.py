@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.store_bench import Held, persist, read_all
+from tests.harness.store_bench import Held, persist, read_all
 
 
 def held(directory: Path) -> Held:

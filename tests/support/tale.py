@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from kvnode.testing.torture.checker import check
-from kvnode.testing.torture.history import (
+from tests.harness.torture.checker import check
+from tests.harness.torture.history import (
     Fail,
     Fault,
     Info,

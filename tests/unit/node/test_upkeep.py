@@ -22,8 +22,8 @@ from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.testing.inprocess import eventually
 from kvnode.testing.served import ScriptedNode, scripted, served_client
-from kvnode.testing.store_bench import read_all
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.store_bench import read_all
 
 pytestmark = pytest.mark.anyio
 

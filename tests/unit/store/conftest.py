@@ -15,7 +15,7 @@ import pytest
 from kvnode.core.path import Path as KvPath
 from kvnode.core.ticks import Ticks
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.store_bench import INC, Held, persist, read_all
+from tests.harness.store_bench import INC, Held, persist, read_all
 from tests.support.records import COUNT, entries, store_of, version
 
 RANDOM = random.Random(20)

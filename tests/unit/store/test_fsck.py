@@ -19,7 +19,7 @@ from kvnode.store.base import NoStore, StoreTooNew
 from kvnode.store.files import PAGE_BYTES
 from kvnode.store.fsck import MAX_FINDINGS, CheckReport, Finding, Level, check
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.store_bench import INC, persist, refused
+from tests.harness.store_bench import INC, persist, refused
 from tests.support.records import COUNT, entries, path_of, store_of, version
 
 Raw = Callable[..., int]

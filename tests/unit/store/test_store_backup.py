@@ -16,7 +16,7 @@ from kvnode.store import files
 from kvnode.store.backup import BadBackup, copy_of_store, receive, restore
 from kvnode.store.base import StoreDamaged, StoreError, StoreExists, StoreFull, StoreLocked, StoreTooNew
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.store_bench import Held, persist, refused
+from tests.harness.store_bench import Held, persist, refused
 from tests.support.stores import Died, dying_rename, held, names
 
 A = Held({b"\x02a\0": b"1"}, {}, {"name": b"a"})

@@ -14,8 +14,8 @@ from kvnode.store.files import LOG_FILES
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_store import WalStore
-from kvnode.testing.damage import ALL_DAMAGE, LOG_DAMAGE
-from kvnode.testing.store_bench import INC, Held, persist, read_all
+from tests.harness.damage import ALL_DAMAGE, LOG_DAMAGE
+from tests.harness.store_bench import INC, Held, persist, read_all
 from tests.support.records import COUNT, entries, version
 
 SEEDS = 8

@@ -21,7 +21,7 @@ from kvnode.store.files import PAGE_BYTES
 from kvnode.store.scan import MAX_DOUBTS
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.tables import number_key
-from kvnode.testing.store_bench import Held, persist
+from tests.harness.store_bench import Held, persist
 from tests.support.stores import answer, held, names, without
 
 Raw = Callable[..., int]

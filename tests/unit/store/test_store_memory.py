@@ -7,7 +7,7 @@ import pytest
 from kvnode.core.ticks import Ticks
 from kvnode.store.base import StoreIOError, StoreLocked
 from kvnode.store.memory import MemoryDisk, MemoryStore, Snapshot
-from kvnode.testing.store_bench import EMPTY, INC, Held, persist, read_all, refused
+from tests.harness.store_bench import EMPTY, INC, Held, persist, read_all, refused
 
 
 def opened(disk: MemoryDisk) -> MemoryStore:

@@ -24,7 +24,7 @@ from kvnode.store.migrations import SCHEMA_VERSION
 from kvnode.store.salvage import _Reader, between, salvage
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.tables import ROWS
-from kvnode.testing.store_bench import Held, persist
+from tests.harness.store_bench import Held, persist
 from tests.support.stores import Died, answer, dying_rename, held, names, without
 
 Raw = Callable[..., int]

@@ -31,7 +31,7 @@ from kvnode.store.migrations import APPLICATION_ID, MIGRATIONS, SCHEMA_VERSION, 
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.sqlite_errors import from_sqlite
 from kvnode.store.tables import TALLY_KEY
-from kvnode.testing.store_bench import EMPTY, Held, persist, read_all, refused
+from tests.harness.store_bench import EMPTY, Held, persist, read_all, refused
 from tests.support.stores import held
 
 

@@ -38,8 +38,8 @@ from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.store.tables import put_tally
 from kvnode.store.wal_frames import EPOCH_BYTES, HEADER_BYTES, MAGIC, PACKED, encode, read, records_in, scan, span_of
 from kvnode.store.wal_store import LOG_BYTES, WalStore, bound_of
-from kvnode.testing.damage import tear_log
-from kvnode.testing.store_bench import INC, OTHER, Held, persist, read_all, refused
+from tests.harness.damage import tear_log
+from tests.harness.store_bench import INC, OTHER, Held, persist, read_all, refused
 from tests.support.records import path_of, version
 from tests.support.stores import copied, files_limited, names
 

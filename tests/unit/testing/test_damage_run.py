@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.damage_run import Trial
 from kvnode.testing.processes import ProcessError
+from tests.harness.damage_run import Trial
 
 
 def test_a_failed_start_leaves_no_node_running(tmp_path: Path) -> None:

@@ -16,10 +16,10 @@ from kvnode.core.entry import Version, body_of, encode_record, ordered
 from kvnode.core.path import Path as KvPath
 from kvnode.core.ticks import Dot, incarnation
 from kvnode.testing.served import served_client
-from kvnode.testing.soak.__main__ import main
-from kvnode.testing.soak.measure import Counts, Files, Process, Row, counts_now, process_now
-from kvnode.testing.soak.run import SoakPlan, SoakReport, write_csv
-from kvnode.testing.soak.trend import (
+from tests.harness.soak.__main__ import main
+from tests.harness.soak.measure import Counts, Files, Process, Row, counts_now, process_now
+from tests.harness.soak.run import SoakPlan, SoakReport, write_csv
+from tests.harness.soak.trend import (
     MAX_POINTS,
     WARM_UP,
     Bound,
@@ -31,7 +31,7 @@ from kvnode.testing.soak.trend import (
     thinned,
     without_warm_up,
 )
-from kvnode.testing.soak.verdicts import MEMORY, Rest, verdicts_of
+from tests.harness.soak.verdicts import MEMORY, Rest, verdicts_of
 
 TIMES = [5.0 * number for number in range(120)]
 """Ten minutes."""

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kvnode.testing.processes import environment
-from kvnode.testing.torture.history import History, Invoke, Ok, read_history
+from tests.harness.torture.history import History, Invoke, Ok, read_history
 from tests.support.tale import Tale, dump
 
 Told = Callable[[Tale], set[str]]
@@ -454,11 +454,11 @@ def test_a_history_is_read_as_it_was_written(tmp_path: Path) -> None:
 
 
 def test_the_checker_shares_no_code_with_what_it_judges() -> None:
-    program = "import sys, kvnode.testing.torture.checker; print(*sys.modules)"
+    program = "import sys, tests.harness.torture.checker; print(*sys.modules)"
     done = subprocess.run(
         [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=True
     )
-    ours = {name for name in done.stdout.split() if name.startswith("kvnode")}
-    allowed = ("kvnode", "kvnode.testing", "kvnode.testing.torture")
-    assert {name for name in ours if not name.startswith("kvnode.testing.torture.")} == set(allowed)
+    ours = {name for name in done.stdout.split() if name.startswith(("kvnode", "tests"))}
+    allowed = ("tests", "tests.harness", "tests.harness.torture")
+    assert {name for name in ours if not name.startswith("tests.harness.torture.")} == set(allowed)
     assert {name.split(".")[3] for name in ours if name.count(".") > 2} == {"checker", "history"}

@@ -11,11 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvnode.testing.processes import ProcessError
-from kvnode.testing.torture import __main__ as command
-from kvnode.testing.torture.checker import Violation
-from kvnode.testing.torture.network import NetworkError
-from kvnode.testing.torture.plan import make_plan
-from kvnode.testing.torture.run import Config, TortureReport
+from tests.harness.torture import __main__ as command
+from tests.harness.torture.checker import Violation
+from tests.harness.torture.network import NetworkError
+from tests.harness.torture.plan import make_plan
+from tests.harness.torture.run import Config, TortureReport
 
 NODES = "abcdefg"
 

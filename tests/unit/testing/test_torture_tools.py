@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from kvnode.testing.torture.checker import check
-from kvnode.testing.torture.history import (
+from tests.harness.torture.checker import check
+from tests.harness.torture.history import (
     Added,
     BecameCurrent,
     Copied,

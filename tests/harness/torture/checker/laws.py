@@ -10,7 +10,7 @@ from itertools import combinations, pairwise
 from math import inf
 from typing import Any, Final
 
-from kvnode.testing.torture.history import LAZY_MS, Mark, Seen
+from tests.harness.torture.history import LAZY_MS, Mark, Seen
 
 from .causality import Causality
 from .evidence import Evidence, Read, Watch, Write

@@ -11,7 +11,7 @@ from typing import Final
 
 from kvnode.core.ticks import Ticks
 from kvnode.store.base import StoreFull, StoreLocked
-from kvnode.testing.store_bench import EMPTY, INC, OTHER, Bench, Held, commit, held, opened, persist, read_all, refused
+from tests.harness.store_bench import EMPTY, INC, OTHER, Bench, Held, commit, held, opened, persist, read_all, refused
 
 Check = Callable[[Bench], None]
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Final
 
-from kvnode.testing.torture.history import (
+from tests.harness.torture.history import (
     TOOLS,
     Fail,
     Fault,

@@ -1,12 +1,12 @@
 """Simulate whole clusters: run seeds, replay one, shrink a failing one; or run plan and scenario files.
 
 Examples:
-  python -m kvnode.testing.sim --seeds 1..5000              all cores; shows what it covered
-  python -m kvnode.testing.sim --seed 4711 --trace          one seed, with every event
-  python -m kvnode.testing.sim --plan tests/sim/plans/*     plans that were kept as files
-  python -m kvnode.testing.sim --scenario tests/sim/scenarios/*
-  python -m kvnode.testing.sim --mutants                    plant bugs, and show which law catches each
-  python -m kvnode.testing.sim --churn 1000000              check for growth under churn (takes minutes)
+  python -m tests.harness.sim --seeds 1..5000              all cores; shows what it covered
+  python -m tests.harness.sim --seed 4711 --trace          one seed, with every event
+  python -m tests.harness.sim --plan tests/sim/plans/*     plans that were kept as files
+  python -m tests.harness.sim --scenario tests/sim/scenarios/*
+  python -m tests.harness.sim --mutants                    plant bugs, and show which law catches each
+  python -m tests.harness.sim --churn 1000000              check for growth under churn (takes minutes)
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = command_parser("kvnode.testing.sim", __doc__)
+    parser = command_parser("tests.harness.sim", __doc__)
     parser.add_argument("--seed", type=int, help="run this seed")
     add_seed_options(parser, "1..100")
     parser.add_argument("--plan", nargs="+", metavar="FILE", help="run these plans instead")
@@ -156,7 +156,7 @@ def _many(seeds: range, config: Config, args: argparse.Namespace) -> int:
         say(f"BROKEN marks: {covered.seeds} seeds should take every rare branch, see kvnode/core/coverage.py")
         return 1
     if covered.idle and config == Config() and covered.seeds >= LONG:
-        say(f"BROKEN faults: {covered.seeds} seeds should show every fault effect, see kvnode/testing/sim/happened.py")
+        say(f"BROKEN faults: {covered.seeds} seeds should show every fault effect, see tests/harness/sim/happened.py")
         return 1
     return 1 if failed else 0
 
@@ -165,7 +165,7 @@ def _failed(report: SimReport, args: argparse.Namespace, again: str) -> None:
     """Print what broke, how to replay it, and a shrunk plan."""
     for broken in report.broken:
         say(f"  {broken}")
-    say(f"replay: python -m kvnode.testing.sim {again}")
+    say(f"replay: python -m tests.harness.sim {again}")
     if not args.no_shrink:
         small = shrink(report)
         say(f"shrunk to {len(small.plan.steps)} steps; in a file, --plan runs it:\n{small.plan}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kvnode.testing.torture.history import Record
+from tests.harness.torture.history import Record
 
 from .causality import Causality
 from .evidence import Evidence

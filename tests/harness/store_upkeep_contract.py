@@ -9,8 +9,8 @@ from typing import BinaryIO, Final
 from kvnode.core.ticks import Ticks
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.store_bench import EMPTY, INC, Bench, Held, commit, held, opened, persist, read_all, refused
-from kvnode.testing.store_contract import Check
+from tests.harness.store_bench import EMPTY, INC, Bench, Held, commit, held, opened, persist, read_all, refused
+from tests.harness.store_contract import Check
 
 
 def held_in(backup: BinaryIO) -> Held:

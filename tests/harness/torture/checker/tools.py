@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, Final
 
-from kvnode.testing.torture.history import (
+from tests.harness.torture.history import (
     COUNTERS,
     MAPS,
     MIRRORED,

@@ -16,9 +16,9 @@ from dataclasses import dataclass, field
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, Final
 
-_CHECKERS: Final = frozenset(f"kvnode.testing.sim.{name}" for name in ("laws", "known", "ledger", "disk", "readings"))
-_SIMULATOR: Final = "kvnode.testing.sim."
-_MUTANTS: Final = "kvnode.testing.sim.mutants."
+_CHECKERS: Final = frozenset(f"tests.harness.sim.{name}" for name in ("laws", "known", "ledger", "disk", "readings"))
+_SIMULATOR: Final = "tests.harness.sim."
+_MUTANTS: Final = "tests.harness.sim.mutants."
 
 
 class NotPlanted(Exception):

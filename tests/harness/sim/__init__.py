@@ -2,7 +2,7 @@
 
 A seed determines the whole run: the simulator controls time (an event heap), every random choice and every fault. At
 the end it heals all faults, waits until the cluster is idle, and checks the replication laws with a checker that shares
-no merge code with the core. See ``python -m kvnode.testing.sim --help``.
+no merge code with the core. See ``python -m tests.harness.sim --help``.
 
 The shape follows FoundationDB's simulation and TigerBeetle's VOPR: the production state machine under a simulated
 world, marks on rare branches, a seed to replay, and a schedule of faults that is plain data so that it can be shrunk.

@@ -53,7 +53,7 @@ class SimReport:
     @property
     def replay(self) -> str:
         """The command that repeats this run."""
-        return f"python -m kvnode.testing.sim --seed {self.plan.seed}"
+        return f"python -m tests.harness.sim --seed {self.plan.seed}"
 
 
 def run(seed: int, config: Config | None = None, *, keep_trace: bool = False) -> SimReport:

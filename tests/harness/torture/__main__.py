@@ -58,7 +58,7 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _parser() -> ArgumentParser:
-    parser = command_parser("kvnode.testing.torture", __doc__)
+    parser = command_parser("tests.harness.torture", __doc__)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1_000_000), help="default: random")
     parser.add_argument("--nodes", type=int, default=5, help="number of nodes (default: %(default)s)")
     parser.add_argument("--kills", type=int, default=50, help="total number of kills (default: %(default)s)")

@@ -20,9 +20,9 @@ import anyio
 
 from kvnode.client import Client, Del, Put, connect
 from kvnode.testing.console import command_parser, say, timed_say
+from kvnode.testing.processes import NodeProcess
 
 from .damage import ALL_DAMAGE, Damage
-from .processes import NodeProcess
 
 ENTRIES: Final = 300
 CHANGES: Final = 20
@@ -134,7 +134,7 @@ class Trial:
 
 def main(argv: list[str] | None = None) -> int:
     """Run the command. Return 0 if the cluster recovered in every round."""
-    parser = command_parser("kvnode.testing.damage_run", __doc__)
+    parser = command_parser("tests.harness.damage_run", __doc__)
     parser.add_argument("--rounds", type=int, default=200, help="number of rounds (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1_000_000), help="default: random")
     args = parser.parse_args(argv)

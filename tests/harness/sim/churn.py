@@ -2,7 +2,7 @@
 
 It runs three linked replicas outside the simulated world, whose ledger would remember every write. Each cycle writes a
 path on one replica and deletes it on the next. Every second cycle uses a new path. For the full test, run ``python -m
-kvnode.testing.sim --churn 1000000``.
+tests.harness.sim --churn 1000000``.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Run nodes under steady load with churn, and check that nothing grows.
 
 Samples each node's memory, descriptors, threads, store size, tombstones and latency, writes them to a CSV file, and
-reports whether each stayed flat. The limits are in kvnode/testing/soak/verdicts.py. Longer runs detect slower leaks.
+reports whether each stayed flat. The limits are in tests/harness/soak/verdicts.py. Longer runs detect slower leaks.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _parser() -> ArgumentParser:
-    parser = command_parser("kvnode.testing.soak", __doc__)
+    parser = command_parser("tests.harness.soak", __doc__)
     parser.add_argument("--hours", type=float, default=0.0, help="duration of load and churn")
     parser.add_argument("--minutes", type=float, default=0.0, help="added to --hours")
     parser.add_argument("--nodes", type=int, default=3, help="node count; one is restarted (default: %(default)s)")
