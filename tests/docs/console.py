@@ -38,6 +38,8 @@ KV: Final = (sys.executable, "-m", "tests.docs.kv")
 WAIT_S: Final = 40.0
 """Timeout for a command to exit or an expected line to appear."""
 RETRY_S: Final = 0.2
+MISMATCH: Final = "expected:"
+"""Begins the description of a step that has printed something else than its page shows."""
 READS: Final = re.compile(
     r"^kv (get|list|tree|status|dump|gc|errors|why|holds|verify|diff"
     r"|series (list|query)|ems (plan|why)|http plot|rules trace|conflicts list|mqtt clients|(node|agent) status)\b"
@@ -285,7 +287,7 @@ class Session:
         return None if has_matched else self._mismatch(step)
 
     def _mismatch(self, step: Step) -> str:
-        return "\n".join(["expected:", *step.expected, "printed:", self.printed])
+        return "\n".join([MISMATCH, *step.expected, "printed:", self.printed])
 
     def _words(self, command: str) -> list[str] | None:
         name, _, rest = command.partition(" ")
