@@ -137,6 +137,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Troubleshoot: how-to/troubleshoot.md
       - Back up and restore: how-to/back-up.md
       - Upgrade and downgrade: how-to/upgrade.md
+      - Upgrade from before 1.0: how-to/upgrade-from-0.md
       - Check a cluster: how-to/check-a-cluster.md
       - Replace a dead disk: how-to/replace-a-disk.md
       - Recover a damaged store: how-to/recover-a-store.md

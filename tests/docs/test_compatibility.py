@@ -1,4 +1,4 @@
-"""What the manual promises for 1.x is true of the code."""
+"""What the manual promises is true of the code."""
 
 from __future__ import annotations
 
@@ -20,6 +20,6 @@ def test_the_names_for_new_programs_exist() -> None:
 
 
 def test_peers_and_clients_can_use_the_promised_protocol() -> None:
-    (version,) = re.findall(r"Every 1\.x node speaks version (\d+)", PAGE)
+    (version,) = re.findall(r"Every node speaks version (\d+)", PAGE)
     for side in (messages, client_messages):
         assert side.PROTOCOL_MIN <= int(version) <= side.PROTOCOL_MAX

@@ -9,7 +9,7 @@ import pytest
 from tests.docs.test_files import BLOCK
 from tests.docs.test_layout import PAGES
 
-ABOUT_VERSIONS = ("docs/how-to/upgrade.md", "docs/reference/compatibility.md")
+ABOUT_VERSIONS = ("docs/how-to/upgrade.md", "docs/how-to/upgrade-from-0.md", "docs/reference/compatibility.md")
 RELEASE = re.compile(
     r"\b(releases?|versions?|kvnode|since|(nodes?|clients?|agents?|hosts?) (of|up to|runs)) 0\.\d"
     r"|(?<![\d.])0\.[1-9]\d?\.\d(?!\.?\d)(?<!libsml 0\.1\.1)"

@@ -53,6 +53,6 @@ def test_only_the_words_of_a_message_count(source: str, is_message: bool) -> Non
 
 
 def test_the_pages_that_the_product_names_exist() -> None:
-    pages = {page for source in product() for page in re.findall(r"docs/[a-z/-]+\.md", source)}
-    assert "docs/how-to/upgrade.md" in pages
+    pages = {page for source in product() for page in re.findall(r"docs/[a-z0-9/-]+\.md", source)}
+    assert "docs/how-to/upgrade-from-0.md" in pages
     assert [page for page in pages if not (ROOT / page).is_file()] == []

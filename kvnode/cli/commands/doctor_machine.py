@@ -66,7 +66,9 @@ def _nodes_beside_a_house() -> Iterator[HostFinding]:
         for unit in (unit for unit in installation.outside_house if unit.node):
             what = f"the node {unit.node} is installed beside the house, which does not have its data or its logins"
             remove = typed(installation.places, "node", "uninstall", unit.node)
-            yield HostFinding("warning", "node", what, f"to get them back, see docs/how-to/upgrade.md; or run {remove}")
+            yield HostFinding(
+                "warning", "node", what, f"to get them back, see docs/how-to/upgrade-from-0.md; or run {remove}"
+            )
 
 
 async def _mismatches(client: Client | None) -> list[HostFinding]:
