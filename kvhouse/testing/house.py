@@ -306,6 +306,10 @@ class House:
             async with connect(place.address, author=USER) as kv:
                 yield kv
 
+    def issue_token(self) -> str:
+        """Return a token with which the owner logs in at the page. It replaces the last one."""
+        return self._authority.issue_token()
+
     async def load(self, entries: Mapping[str, Any], host: str | None = None) -> None:
         """Write entries by their paths; ABSENT deletes. Agents get the rights that such a house file gives them."""
         written = {Path.parse(path): value for path, value in entries.items() if value is not ABSENT}

@@ -41,6 +41,7 @@ from . import (
     silence_laws,
     trial_laws,
 )
+from .commanding import Servers
 from .controller import Controller
 from .devices import SimulatedDevice
 from .explanations import told_by_logbook
@@ -196,6 +197,7 @@ class _Player:
         self._devices: Final = {device.kind: device for device in devices}
         self._watches: Final = watches
         self._listeners: Final[dict[str, _Listener]] = {}
+        self._servers: Final = Servers(house)
 
     async def take(self, line: str) -> None:
         await self._dispatch(line)
@@ -407,6 +409,11 @@ class _Player:
             result = await kv.command(self._house.present_path(path), value, ttl=ttl)
             self.journal.answers.append((command, str(result.outcome)))
             self.journal.answered_at[command.time] = self._house.age_s
+
+    @_step("(tap|publish) NAME TEXT")
+    async def _command_through_server(self, verb: str, path: str, text: str) -> None:
+        command = self._servers.tap if verb == "tap" else self._servers.publish
+        await command(self._house.present_path(path), _value(text))
 
     @_step("hold NAME TEXT for TIME[ on NAME]")
     async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
@@ -626,6 +633,14 @@ class _Player:
             with suppress(_Unmet, KvError):
                 await self._dispatch(line)
                 return
+            await anyio.sleep(min(1, end - anyio.current_time()))
+        await self._dispatch(line)
+
+    @_step("for TIME (expect .+)")
+    async def _throughout(self, length: str, line: str) -> None:
+        end = anyio.current_time() + parse_duration(length)
+        while anyio.current_time() < end:
+            await self._dispatch(line)
             await anyio.sleep(min(1, end - anyio.current_time()))
         await self._dispatch(line)
 

@@ -9,7 +9,8 @@ from typing import Any, Final
 from kvnode.cli.trust.admission import issue_key, new_cluster
 from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey
-from kvnode.security.statements import GRANT, NODE, USER
+from kvnode.security.logins import new_token
+from kvnode.security.statements import GRANT, LOGIN, NODE, USER
 
 GROUP: Final = "house-"
 OWNER: Final = "user"
@@ -46,6 +47,13 @@ class Authority:
     def admit_agent(self, user: str, folder: FilePath) -> None:
         """Put the key of an agent's user into its data folder."""
         Identity.create(folder, self.add_agent(user), self.trust)
+
+    def issue_token(self) -> str:
+        """Give the owner a new token for the page, and return it."""
+        token, login = new_token()
+        self.trust.sign(self._key, LOGIN, f"{OWNER}.page", login, 0)
+        self._publish()
+        return token
 
     def grant(self, rights: Mapping[str, Any]) -> None:
         """Replace the rules of these users."""

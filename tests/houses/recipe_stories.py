@@ -3,6 +3,7 @@
 Those of docs/how-to/automate.md have the name of their rule. Those of other pages are in ``recipes/elsewhere``, where
 pages share one: LINGER stands for the rule's ``linger``. ``RECIPE with NAME...`` starts further rules of the cookbook,
 HELPERS stands for its helpers, and ADVISED for the settings that it advises for valves.
+:mod:`.second_steps` explains the lines OPPOSITE and FIRST.
 """
 
 from __future__ import annotations
@@ -68,6 +69,10 @@ def advised() -> str:
 
 
 def scenario(file: str, rule: str) -> str:
+    return re.sub(r"^(OPPOSITE|FIRST) .*\n", "", marked_scenario(file, rule), flags=re.MULTILINE)
+
+
+def marked_scenario(file: str, rule: str) -> str:
     text = (RECIPES / file).read_text().replace("ADVISED", advised())
     others = "\n".join(f"entry agent.rules.house.{name} {json.dumps(RULES[name])}" for name in companions(text))
     start = f"""

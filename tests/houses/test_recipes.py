@@ -1,13 +1,24 @@
-"""Each rule that the docs show does what its scenario says."""
+"""Each rule that the docs show does what its scenario says, also when a person then commands the opposite."""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 
 import pytest
 
 from kvhouse.testing import play
 from tests.houses.recipe_stories import PLAYED, RECIPES, RULES, SHOWN, companions, scenario
+from tests.houses.second_steps import SecondStep, second_steps, sets_a_value
+
+
+def commands() -> Iterator[object]:
+    """Yield each second step with each route. The slow tests take the routes in turn, and the proofs the rest."""
+    steps = [(file, step) for file, rule in PLAYED for step in second_steps(file, rule)]
+    for number, (file, step) in enumerate(steps):
+        for route in step.routes:
+            tier = pytest.mark.slow if route == step.routes[number % len(step.routes)] else pytest.mark.proof
+            yield pytest.param(step, route, id=f"{file}, {step.path} {step.value}, {route}", marks=tier)
 
 
 def test_scenarios_and_recipes_match() -> None:
@@ -20,6 +31,17 @@ def test_scenarios_and_recipes_match() -> None:
 @pytest.mark.parametrize(("file", "rule"), PLAYED, ids=[file for file, _ in PLAYED])
 def test_recipe(file: str, rule: str) -> None:
     play(scenario(file, rule))
+
+
+def test_each_recipe_that_sets_a_value_has_a_second_step() -> None:
+    for file, text in PLAYED:
+        rule = json.loads(text)
+        assert sets_a_value([rule.get("do"), rule.get("else")]) == any(second_steps(file, text)), file
+
+
+@pytest.mark.parametrize(("step", "route"), list(commands()))
+def test_the_opposite_command(step: SecondStep, route: str) -> None:
+    play(step.scenario(route))
 
 
 @pytest.mark.slow
