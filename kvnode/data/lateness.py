@@ -19,6 +19,8 @@ TOO_LATE_S: Final = 60.0
 AGAIN: Final = " [again]"
 """Marks what must not act: an event that may have arrived before, or a reading that only restates an old press."""
 _DELAY: Final = re.compile(r" \[late (\d{1,10}\.\d) s\]")
+EXPIRES: Final = " [expires "
+_EXPIRY: Final = re.compile(r" \[expires (\d{1,10}) s\]")
 
 
 def delay_of(author: str) -> float:
@@ -40,6 +42,21 @@ def repeated(author: str, delay_s: float) -> str:
     return delayed(author + AGAIN, max(delay_s, PROMPT_S))
 
 
+def expiring(author: str, expiry_s: float) -> str:
+    """Mark an event whose sender allows it no longer delay than this, in whole seconds."""
+    return f"{author}{EXPIRES}{max(round(expiry_s), 0)} s]"
+
+
+def expiry_of(author: str) -> int | None:
+    """Return the seconds that :func:`expiring` has marked, if any."""
+    match = _EXPIRY.search(author) if EXPIRES in author else None
+    return int(match[1]) if match else None
+
+
 def may_act(author: str) -> bool:
     """Return False for an event that is only good as a reading."""
-    return AGAIN not in author and delay_of(author) < TOO_LATE_S
+    if AGAIN in author:
+        return False
+    delay_s = delay_of(author)
+    expiry_s = expiry_of(author) if delay_s else None
+    return delay_s < TOO_LATE_S and (expiry_s is None or delay_s <= expiry_s)

@@ -42,7 +42,7 @@ from kvnode.client import Reading, connect
 from kvnode.client.rows import decision_row
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
-from kvnode.data.lateness import delay_of, may_act
+from kvnode.data.lateness import delay_of, expiry_of, may_act
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.applied import hashes_in
 from kvnode.model.causes import Attribution, Reason, explain
@@ -472,6 +472,13 @@ def test_a_clients_entry_keeps_its_first_stamp() -> None:
     (value,) = values_in("will-since.jsonl").values()
     entry = entry_of(SimpleNamespace(value=value, deleted=False, stamp=9))
     assert (entry.since, entry.will.payload) == (7, b"offline")
+
+
+def test_the_expiry_of_a_live_message_and_of_a_will() -> None:
+    author = authors_in("mqtt-expiry.jsonl")["mqtt.gate.open"]
+    assert (expiry_of(author), delay_of(author), qos_of(author, 1), may_act(author)) == (5, 7.0, 2, False)
+    value = values_in("mqtt-expiry.jsonl")[P("@.mqtt.wills.gate")]
+    assert entry_of(SimpleNamespace(value=value, deleted=False, stamp=9)).will.expiry_s == 3600
 
 
 def test_the_marks_of_a_restore_and_of_a_step_in_a_sequence() -> None:

@@ -1,4 +1,4 @@
-"""A broker of release 0.9.0 beside today's, and the upgrade of its folder."""
+"""Brokers of earlier releases beside today's, and the upgrade of a folder."""
 
 from contextlib import ExitStack, closing
 from itertools import product
@@ -75,3 +75,30 @@ def test_messages_wills_and_sessions_pass_between_releases(tmp_path):
         old.start()
         with closing(Wire(old.port, resume)) as gate:
             assert gate.answers == ["connected 0, session True"]
+
+
+def test_messages_and_wills_with_an_expiry_interval_pass_release_1_0(tmp_path):
+    """The old host lies between two new ones. Its own subscribers get each payload as before."""
+    release = environment_of(unpacked("1.0.0", tmp_path))
+    expiry = {Property.MESSAGE_EXPIRY: 86_400}
+    with ExitStack() as stack:
+        hall = stack.enter_context(NodeProcess("hall", tmp_path, env=release))
+        brokers = [stack.enter_context(BrokerProcess(hall, tmp_path, env=release))]
+        for name in ("attic", "cellar"):
+            node = stack.enter_context(NodeProcess(name, tmp_path, peers=[hall.address], args=["--no-discover"]))
+            brokers.append(stack.enter_context(BrokerProcess(node, tmp_path)))
+        old, source, new = brokers
+        readers = [stack.enter_context(closing(subscriber(one, Connect(5, ""), "gate"))) for one in (old, new)]
+        will = Will("gate", b"offline", 1, False, expiry)
+        writer = stack.enter_context(closing(Wire(source.port, Connect(5, "gate", will=will))))
+        for retain, qos in product((True, False), range(3)):
+            writer.request(Publish("gate", b"open", qos, retain, properties=expiry))
+            drain(writer)
+            at_old, at_new = map(next_message, readers)
+            assert [(one.payload, one.qos) for one in (at_old, at_new)] == [(b"open", qos)] * 2
+            assert Property.MESSAGE_EXPIRY in at_new.properties
+        writer.vanish()
+        at_old, at_new = map(next_message, readers)
+        assert (at_old.payload, at_new.payload) == (b"offline", b"offline")
+        assert Property.MESSAGE_EXPIRY in at_new.properties
+        check_exchange(old, new, "up", keeps_qos_0=True)

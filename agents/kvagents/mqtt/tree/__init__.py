@@ -10,7 +10,7 @@ R3  A live message waits until the preceding retained message on its topic has c
 R4  Between hosts, only the newest retained value is guaranteed. QoS 1 and 2 apply between a client and its broker.
 R5  While the node is unreachable, the newest retained message of each topic is held, without a PUBACK, until the node
     has been back for 10 s. It is dropped if the client is on another host by then, or has left and another host has
-    written the topic.
+    written the topic. The client's later messages go ahead, but their acknowledgements wait for it.
 R6  ``@.mqtt.wills.CLIENT`` records which host has a client. A host that sees another host there closes the connection
     and ends the session, without publishing the will.
 R7  A broker that loses a client publishes its will at once, or after its delay; other hosts do, once that host has
@@ -27,6 +27,8 @@ R11 Brokers end the conflicts in their own entries, and at the topics of wills, 
 R12 While the node is stalled or unreachable, live messages are acknowledged and kept. They are handed on with their
     delay, which a held retained message names too. After 60 s, a message is only good as a reading: other brokers do
     not deliver it, and a command below ``kv/`` is refused. The topics of messages that were lost are recorded.
+R13 The same holds for a message whose expiry interval has passed. A live message has that interval in its author, and
+    a retained one as a lease, whose end no subscriber hears of. A will's interval begins when it is published.
 
 Each of R1 to R11 is needed: without it, some history of kills, partitions, pauses and roaming clients leaves an
 online device shown as offline, or vice versa. ``tests/agents/mqtt/histories.py`` runs such histories.

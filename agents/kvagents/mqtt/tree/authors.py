@@ -21,6 +21,8 @@ RETAIN: Final = " [retain]"
 """Marks the event for an empty retained message that had nothing to delete."""
 SETTLED: Final = " [settled]"
 """Marks a write that only ends a conflict. Subscribers have its payload already."""
+LEASE_END: Final = "lease"
+"""The author with which a node deletes a retained message that has expired."""
 _STANDS: Final = re.compile(r" \[stands (\d{1,20})\]")
 
 

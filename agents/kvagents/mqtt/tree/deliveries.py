@@ -9,9 +9,9 @@ from typing import Final
 from kvagents.framework.toolbox.topics import EXACT, TYPED
 from kvagents.mqtt.session import Message
 from kvnode.client import Change, EventItem, Put
-from kvnode.data.lateness import may_act
+from kvnode.data.lateness import AGAIN, EXPIRES, expiry_of, may_act
 
-from .authors import SETTLED, stands_until
+from .authors import LEASE_END, SETTLED, stands_until
 from .lanes import Sent
 from .node import ignore_result
 from .paths import STATUSES, path_of, topic_of
@@ -52,7 +52,13 @@ class Deliveries:
             return
         if topic in self._state.held.items:
             self._state.deliver_held(topic)
-        self._state.broker.deliver(event_message(topic, event.value, event.author))
+        broker = self._state.broker
+        message = event_message(topic, event.value, event.author)
+        if EXPIRES in event.author and (expiry_s := expiry_of(event.author)) is not None:
+            message.expires = broker.now + expiry_s - event.age
+            if message.is_overdue(broker.now):
+                return
+        broker.deliver(message)
 
     def on_change(self, change: Change) -> None:
         """Take a change outside ``@``, and deliver it unless the subscribers have it or get it in a replay."""
@@ -76,11 +82,19 @@ class Deliveries:
             message.source = sent.source
         is_repeat = delivered is not None and delivered.payload == message.payload
         awaits_replay = not state.is_caught_up or (state.demand.is_awaited and change.path[0] != EXACT)
-        if is_will and not awaits_replay:
+        may_have_expired = change.lease is not None or change.author == LEASE_END
+        is_due = not awaits_replay and not (may_have_expired and self._has_expired(message, change))
+        if is_will and is_due:
             self._show_will(message, change, sent, is_repeat=is_repeat)
-        elif not awaits_replay and not is_repeat:
+        elif is_due and not is_repeat:
             self._show(message, sent)
         state.lanes.release(topic)
+
+    def _has_expired(self, message: Message, change: Change) -> bool:
+        """Return True for a retained message that has expired on its way, and for the deletion of one (R13)."""
+        if change.path[0] != EXACT:
+            return False
+        return change.deleted or AGAIN in change.author or message.is_overdue(self._state.broker.now)
 
     def _show(self, message: Message, sent: Sent | None) -> None:
         self._state.presence.spoken(message)
@@ -112,7 +126,7 @@ class Deliveries:
         for topic, (due, will) in list(self._delayed_wills.items()):
             if due <= now:
                 del self._delayed_wills[topic]
-                if topic in self._view.by_will:
+                if topic in self._view.by_will and not will.is_overdue(now):
                     self._state.broker.deliver(will)
 
     def deliver_point_news(self) -> None:
@@ -130,5 +144,5 @@ class Deliveries:
             return
         for topic in missed:
             message = self._view.index.get(topic) or Message(topic, b"", qos=1, retain=True)
-            if not self._is_withheld(message):
+            if not self._is_withheld(message) and not message.is_overdue(broker.now):
                 broker.deliver_to(message, lambda session: session.is_restored)

@@ -24,7 +24,7 @@ from typing import Any, Final
 from kvagents.mqtt.codec import Reason
 from kvnode.client import KvError, Unavailable
 from kvnode.core.path import Path
-from kvnode.data.lateness import PROMPT_S, delayed, repeated
+from kvnode.data.lateness import PROMPT_S, delayed, expiring, repeated
 
 from .admission import Admission
 from .authors import event_marks
@@ -89,7 +89,11 @@ class LiveOutbox:
         item = message.item
         author = self._admission.author(item.user) + event_marks(item.message)
         delay_s = self._state.broker.now - item.received_at
-        if message.may_have_arrived:
+        is_overdue = False
+        if (expires := item.message.expires) is not None:
+            author = expiring(author, expires - item.received_at)
+            is_overdue = item.message.is_overdue(self._state.broker.now)  # up to 1.0, hosts know only `repeated`
+        if message.may_have_arrived or is_overdue:
             author = repeated(author, delay_s)
         elif delay_s >= PROMPT_S:
             author = delayed(author, delay_s)

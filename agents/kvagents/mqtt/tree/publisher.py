@@ -10,7 +10,7 @@ from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Connection, Message
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
-from kvnode.data.lateness import TOO_LATE_S, delayed
+from kvnode.data.lateness import TOO_LATE_S, delayed, repeated
 
 from .admission import Admission, Denied
 from .authors import deletion_marks
@@ -25,6 +25,9 @@ from .records import event_value
 from .state import BrokerState
 from .wills import Wills
 
+DROPPED: Final = Reason.UNSPECIFIED_ERROR
+"""The answer to a held message that is not written, because its client may have sent a newer one elsewhere (R5)."""
+
 
 class Publisher:
     """The way from a client's message to the node."""
@@ -36,9 +39,7 @@ class Publisher:
         self._held: Final = state.held
         self._admission: Final = admission
         self._outbox: Final = outbox
-        self.wills: Final = Wills(
-            state.presence, state.view, state.lanes, publish=self._publish_will, problem=admission.problem
-        )
+        self.wills: Final = Wills(state, publish=self._publish_will, problem=admission.problem)
         self._write_count = 0
         self.in_flight = 0
         """The number of retained messages that the node has yet to answer."""
@@ -53,7 +54,8 @@ class Publisher:
         self._route(IncomingMessage(message, connection.user, present, answer, self._state.broker.now))
 
     def _publish_will(self, will: Message) -> None:
-        self._route(IncomingMessage(will, "", None, None, self._state.broker.now))
+        now = self._state.broker.now
+        self._route(IncomingMessage(will.published(now), "", None, None, now))
 
     def _publish_older(self, message: Message, user: str) -> None:
         """Publish the old wills (R7) and the sender's own held message (R5), which a message must not overtake."""
@@ -125,7 +127,8 @@ class Publisher:
             state.deliver_held(topic)
         if not state.is_caught_up:
             self._view.downtime.overtake(topic)
-        state.broker.deliver(item.message)
+        if item.message.expires is None or not item.message.is_overdue(state.broker.now):
+            state.broker.deliver(item.message)
         size = item.size
         if size <= LARGEST_VALUE:
             self._outbox.send(item, path, value, size)
@@ -158,12 +161,13 @@ class Publisher:
         assert node is not None
         message = item.message
         delay_s = self._state.broker.now - item.received_at
+        is_overdue = message.expires is not None and message.is_overdue(self._state.broker.now)
         self._write_count += 1
         name = f"{self._state.run}-{self._write_count}"
         writes = self._view.writes(message, path, name, after=self._lanes.last_sent(message.topic))
         if message.topic.startswith(TYPED):
             self._admission.check_rights(item, writes)
-            if delay_s >= TOO_LATE_S and self._view.typed.is_command(path, writes):
+            if (is_overdue or delay_s >= TOO_LATE_S) and self._view.typed.is_command(path, writes):
                 why = f"it is a command, and has waited {delay_s:.0f} s for the node"
                 self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, why)
                 return
@@ -176,7 +180,8 @@ class Publisher:
         source = message.source if last.path == path else ""  # the answer to a command is not the sender's own
         sent = self._lanes.sent(message, last, source)
         sent.served = item.served
-        author = delayed(self._admission.author(item.user), delay_s)
+        mark = repeated if is_overdue else delayed
+        author = mark(self._admission.author(item.user), delay_s)
         if not message.payload:
             author += deletion_marks(message)
         self.in_flight += 1
@@ -191,8 +196,8 @@ class Publisher:
             self._hold(item)
         elif outcome is WriteResult.REFUSED:
             self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, why)
-        elif outcome is WriteResult.DONE and item.answer is not None:
-            item.answer(0)
+        elif item.answer is not None:
+            item.answer(0 if outcome is WriteResult.DONE else DROPPED)
         self._lanes.answered(sent, outcome)
 
     # -- while the node is unreachable (R5) --------------------------------------------------------------------
@@ -207,6 +212,8 @@ class Publisher:
         for item, is_overtaken in self._held.release():
             guard = self._guard(item.message.source, item.present, is_overtaken)
             if guard is None:
+                if item.answer is not None:
+                    item.answer(DROPPED)
                 continue
             try:
                 self._write(item, path_of(item.message.topic), guard)

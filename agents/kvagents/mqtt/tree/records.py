@@ -2,7 +2,7 @@
 
 ======================== ==========================================================================================
 ``@.mqtt.retained.TOPIC`` QoS and properties of a retained message, where it has any
-``@.mqtt.wills.CLIENT``   ``host``, ``connection``, and ``will``: topic, payload, retain, delay, QoS and properties
+``@.mqtt.wills.CLIENT``   ``host``, ``connection``, and ``will``: topic, payload, retain, delay, expiry, QoS, properties
 event below ``mqtt``      the payload; a map with ``payload`` and properties where there are any
 ======================== ==========================================================================================
 """
@@ -16,6 +16,7 @@ from kvagents.mqtt.codec import Properties, Property, Will
 from kvagents.mqtt.codec.primitives import Cursor
 from kvagents.mqtt.codec.properties import PUBLISH, property_bytes, read_properties, with_length
 from kvagents.mqtt.session import Message
+from kvagents.mqtt.session.message import LONGEST_EXPIRY_S
 from kvnode.client import Change
 
 from .authors import RETAIN, qos_of
@@ -118,8 +119,12 @@ def will_value(will: Will) -> dict[str, Any]:
     passed_on = {key: value for key, value in will.properties.items() if key in _NAMES.values()}
     message = Message(will.topic, will.payload, will.qos, will.retain, property_bytes(passed_on))
     value = {"topic": will.topic, "payload": exact_value(will.payload), "retain": will.retain}
-    delay = will.properties.get(Property.WILL_DELAY)
-    return {**value, **(meta_of(message) or {}), **({"delay": delay} if delay else {})}
+    value |= meta_of(message) or {}
+    if delay_s := will.properties.get(Property.WILL_DELAY):
+        value["delay"] = delay_s
+    if Property.MESSAGE_EXPIRY in will.properties:
+        value["expiry"] = will.properties[Property.MESSAGE_EXPIRY]
+    return value
 
 
 def entry_of(change: Change) -> Entry | None:
@@ -135,4 +140,8 @@ def will_message(will: Any, client: str = "") -> Message | None:
     if not isinstance(will, Mapping) or not isinstance(will.get("topic"), str):
         return None
     payload, retain = payload_of(will.get("payload", "")), bool(will.get("retain"))
-    return Message(will["topic"], payload, _qos(will), retain, properties_of(will), source=client)
+    message = Message(will["topic"], payload, _qos(will), retain, properties_of(will), source=client)
+    expiry_s = will.get("expiry")
+    if isinstance(expiry_s, int) and 0 <= expiry_s <= LONGEST_EXPIRY_S:
+        message.expiry_s = expiry_s
+    return message

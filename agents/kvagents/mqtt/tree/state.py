@@ -38,5 +38,7 @@ class BrokerState:
     def deliver_held(self, topic: str) -> None:
         """Give a held retained message to the local subscribers now, because a live one follows it (R3)."""
         held = self.held.items[topic]
+        if held.message.is_overdue(self.broker.now):
+            return
         reached = self.broker.deliver_to(held.message, lambda session: session not in held.served)
         self.held.items[topic] = held._replace(served=held.served | reached)

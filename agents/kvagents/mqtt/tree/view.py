@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from typing import Any, Final
 
 from kvagents.framework.toolbox.topics import EXACT, TYPED
@@ -22,6 +23,8 @@ from .typed import TypedValues
 
 FREQUENT_S: Final = 330.0
 """Tasmota reports every five minutes by default, and most other devices more often."""
+LONGEST_LEASE_S: Final = 100 * 365 * 86_400
+"""A node refuses a lease of more than a century, and MQTT allows 136 years."""
 RETAINED: Final = Path(("@", "mqtt", "retained"))
 
 
@@ -90,8 +93,13 @@ class TreeView:
         if change.deleted:
             return Message(topic, payload, qos_of(change.author, 0), True)
         qos, more = read_meta(self._metas.get(topic))
-        expires = None if change.lease is None else self._clock() + change.lease.ttl_ms / 1000
+        expires = None if change.lease is None else self._expires(change.time, change.lease.ttl_ms / 1000)
         return Message(topic, payload, qos, True, more, expires)
+
+    def _expires(self, written_at: datetime, ttl_s: float) -> float:
+        """Return the end of a lease on the broker's clock. Its entry may have been written long before it is read."""
+        age_s = max((self.typed.wall() - written_at).total_seconds(), 0.0)
+        return self._clock() + ttl_s - age_s
 
     def take_meta(self, change: Change) -> None:
         """Apply a change below :data:`RETAINED`."""
@@ -130,7 +138,9 @@ class TreeView:
             return [*self.typed.writes(path, message.payload)] if message.payload else [Del(path)]
         if not message.payload:
             return [*self._meta_writes(message.topic, path, None, after), Del(path)]
-        ttl_ms = None if message.expires is None else max(int((message.expires - self._clock()) * 1000), 1)
+        ttl_ms = None
+        if message.expires is not None:
+            ttl_ms = min(max(int((message.expires - self._clock()) * 1000), 1), LONGEST_LEASE_S * 1000)
         is_large = name and len(message.payload) > LARGEST_VALUE
         parts, value = split(message.payload, name) if is_large else ([], exact_value(message.payload))
         meta_writes = self._meta_writes(message.topic, path, meta_of(message), after)

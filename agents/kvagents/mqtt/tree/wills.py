@@ -10,11 +10,11 @@ from kvagents.mqtt.session import Message
 from kvnode.client import Del, Put
 
 from .authors import WILL, deletion_marks, stands_mark
-from .lanes import Lanes, Sent
+from .lanes import Sent
 from .node import Node, WriteResult
 from .paths import path_of
-from .presence import Departure, Presence
-from .view import TreeView
+from .presence import Departure
+from .state import BrokerState
 
 Problem = Callable[[str, str, str], None]
 """Called with the client id, an error code and a message when a client causes an error."""
@@ -23,12 +23,11 @@ Problem = Callable[[str, str, str], None]
 class Wills:
     """Writes retained wills to the tree, and passes the others to `publish`."""
 
-    def __init__(
-        self, presence: Presence, view: TreeView, lanes: Lanes, *, publish: Callable[[Message], None], problem: Problem
-    ) -> None:
-        self._presence: Final = presence
-        self._view: Final = view
-        self._lanes: Final = lanes
+    def __init__(self, state: BrokerState, *, publish: Callable[[Message], None], problem: Problem) -> None:
+        self._state: Final = state
+        self._presence: Final = state.presence
+        self._view: Final = state.view
+        self._lanes: Final = state.lanes
         self._publish: Final = publish
         self._problem: Final = problem
 
@@ -77,7 +76,7 @@ class Wills:
                     self._publish(will)
                     departure = departure._replace(will=None)
                 else:
-                    writes = self._view.writes(will, path, after=after)
+                    writes = self._view.writes(will.published(self._state.broker.now), path, after=after)
                     sent = self._lanes.sent(will, writes[-1], will.source if writes[-1].path == path else "")
                     sent.stands = departure.is_witnessed
         except ValueError as error:
