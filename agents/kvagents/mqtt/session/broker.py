@@ -8,14 +8,13 @@ from typing import Any, Final
 
 from kvagents.mqtt.codec import Connect, Property, Reason, Suback, Subscribe, Subscription, Unsuback, Unsubscribe
 from kvagents.mqtt.codec.properties import property_bytes
-from kvagents.mqtt.codec.reasons import FAILURES
 
 from .connection import Connection
 from .drop import Drop
 from .limits import NEVER, Limits
 from .message import Message
 from .replay import DueSubscription
-from .session import PUBREC, Granted, Session
+from .session import Granted, Session
 from .topics import Filter, FilterError, FilterIndex, fits, parse_filter
 from .upstream import Access, TopicRules, Upstream
 
@@ -499,18 +498,6 @@ class Broker:
         found = self._filters.matches(message.topic)
         wanted = [(o, g) for o, g in found if not (o is source and isinstance(g, Granted) and g.no_local)]
         return _Route(wanted)
-
-    def acknowledge_qos2(self, session: Session, packet_id: int, reason: int) -> None:
-        """Acknowledge or refuse a QoS 2 message. A refusal frees its packet id."""
-        if session.received.get(packet_id) is not False:
-            return
-        session.changes += 1
-        if reason >= FAILURES:
-            del session.received[packet_id]
-        else:
-            session.received[packet_id] = True
-        if session.connection is not None:
-            session.connection.send_answer(PUBREC, packet_id, reason)
 
 
 def _wants_retained(wanted: Subscription, is_new: bool) -> bool:

@@ -1,4 +1,10 @@
-"""The state and output of one client connection. :mod:`.protocol` handles its input."""
+"""The state and output of one client connection. :mod:`.protocol` handles its input.
+
+PUBACK, PUBREC and PUBCOMP leave in the order in which their packets arrived, although the upstream accepts a live
+message sooner than a retained one. MQTT 5, section 4.6, asks that order only of clients. But libraries such as
+espMqttClient expect it of a broker too: they ignore any other acknowledgement, and send its message again. Only the
+acknowledgements wait. Reading, delivery and all other answers go on.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +30,8 @@ GRACE: Final = 1.5
 """A client is disconnected after this many keep-alive intervals of silence (MQTT 5, section 3.1.2.10)."""
 PROMPT_S: Final = 5.0
 """A connection that breaks this soon after its last packet is taken to have had a living client until then."""
+MAX_OWED: Final = 65_535
+"""Maximum number of packets that await their acknowledgement. A client has no more packet ids than that."""
 
 
 class Owner(Protocol):
@@ -78,6 +86,14 @@ class Connection:
         self.window = 0
         self.replay = Replay()
         self._max_packet = 0
+        self._owed: Final[dict[int, tuple[bytes, int]]] = {}
+        """The kind and packet id of each acknowledgement that is not sent yet, by its turn. The turns have no gaps."""
+        self._turns: Final[dict[tuple[bytes, int], int]] = {}
+        """The last turn of each kind and packet id in `_owed`."""
+        self._reasons: Final[dict[int, int]] = {}
+        """The reason codes that are known, and wait for an earlier turn."""
+        self._first_turn = 0
+        self._next_turn = 0
 
     def fail(self, reason: Reason, why: str, *, will: bool = True) -> None:
         """Disconnect the client, with a reason if its protocol version allows."""
@@ -125,6 +141,35 @@ class Connection:
                 self.drop(Reason.MAXIMUM_CONNECT_TIME, "timed out waiting for CONNECT", will=False)
         elif self.keep_alive_s and now - max(self.heard, self.unread_until) > self.keep_alive_s * GRACE:
             self.fail(Reason.KEEP_ALIVE_TIMEOUT, f"nothing was heard for {self.keep_alive_s * GRACE:g} s")
+
+    # -- acknowledgements of the client's packets --------------------------------------------------------------
+
+    def owe(self, head: bytes, packet_id: int) -> int:
+        """Queue an acknowledgement, and return its turn for :meth:`settle`. One too many ends the connection."""
+        turn = self._next_turn
+        self._next_turn += 1
+        self._owed[turn] = head, packet_id
+        self._turns[head, packet_id] = turn
+        if turn - self._first_turn >= MAX_OWED:
+            self.fail(Reason.RECEIVE_MAXIMUM_EXCEEDED, "too many messages await their acknowledgement")
+        return turn
+
+    def turn_of(self, head: bytes, packet_id: int) -> int | None:
+        """Return the turn of an acknowledgement, or None if it is not owed."""
+        return self._turns.get((head, packet_id))
+
+    def settle(self, turn: int, reason: int) -> None:
+        """Give an acknowledgement its reason code, and send those that wait for no earlier one."""
+        if self.over or turn not in self._owed:
+            return
+        self._reasons[turn] = reason
+        while (first := self._first_turn) in self._reasons:
+            head, packet_id = self._owed[first]
+            self.send_answer(head, packet_id, self._reasons[first])
+            if self._turns[head, packet_id] == first:
+                del self._turns[head, packet_id]
+            del self._owed[first], self._reasons[first]
+            self._first_turn += 1
 
     # -- messages to the client --------------------------------------------------------------------------------
 

@@ -205,19 +205,43 @@ class ClientProtocol(Connection):
         message = Message(topic, packet.payload, qos, packet.retain, properties, expires, self.session.client_id)
         if not qos:
             self.broker.upstream.publish(message, self, None)
-        elif qos == 1:
-            self.broker.upstream.publish(message, self, partial(self._answer, packet_id))
-        else:
-            received = self.session.received
-            if packet_id not in received and self.level == 5 and len(received) >= self.broker.limits.receive:
-                self.fail(Reason.RECEIVE_MAXIMUM_EXCEEDED, "too many messages with QoS 2 are unfinished")
-            elif packet_id not in received:
-                received[packet_id] = False
-                self.broker.upstream.publish(
-                    message, self, partial(self.broker.acknowledge_qos2, self.session, packet_id)
-                )
-            elif received[packet_id]:
-                self.send_answer(PUBREC, packet_id, 0)
+        elif qos == 2:
+            self._publish_once(message, packet)
+        elif not packet.dup or self.turn_of(PUBACK, packet_id) is None:  # otherwise the client is only impatient
+            turn = self.owe(PUBACK, packet_id)
+            if not self.over:
+                self.broker.upstream.publish(message, self, partial(self.settle, turn))
+
+    def _publish_once(self, message: Message, packet: Publish) -> None:
+        """Handle a QoS 2 message. The upstream gets only its first copy, even across connections."""
+        session = self.session
+        assert session is not None
+        packet_id = packet.packet_id
+        is_known = packet_id in session.received
+        if (is_known or packet.dup) and self.turn_of(PUBREC, packet_id) is not None:
+            return
+        if not is_known and self.level == 5 and len(session.received) >= self.broker.limits.receive:
+            self.fail(Reason.RECEIVE_MAXIMUM_EXCEEDED, "too many messages with QoS 2 are unfinished")
+            return
+        turn = self.owe(PUBREC, packet_id)
+        if self.over:
+            return
+        if not is_known:
+            session.received[packet_id] = False
+            self.broker.upstream.publish(message, self, partial(self._answer_once, packet_id, turn))
+        elif session.received[packet_id]:
+            self.settle(turn, 0)
+
+    def _answer_once(self, packet_id: int, turn: int, reason: int) -> None:
+        """Acknowledge or refuse a QoS 2 message, or its copy on the session's next connection."""
+        session = self.session
+        assert session is not None
+        session.answered(packet_id, is_accepted=reason < FAILURES)
+        current = session.connection
+        if current is self:
+            self.settle(turn, reason)
+        elif current is not None and (turn_of_copy := current.turn_of(PUBREC, packet_id)) is not None:
+            current.settle(turn_of_copy, reason)
 
     def _aliased(self, topic: str, found: Properties) -> str:
         """Resolve a message's topic or alias. The result is empty if this ended the connection."""
@@ -234,16 +258,12 @@ class ClientProtocol(Connection):
             self._aliases[alias] = topic
         return topic or self._aliases[alias]
 
-    def _answer(self, packet_id: int, reason: int) -> None:
-        """Acknowledge or refuse a QoS 1 message."""
-        if not self.over:
-            self.send_answer(PUBACK, packet_id, reason)
-
     def _release(self, packet: Pubrel, now: float) -> None:
         assert self.session is not None
         known = self.session.received.pop(packet.packet_id, None) is not None
         self.session.changes += 1
-        self.send_answer(PUBCOMP, packet.packet_id, 0 if known else Reason.PACKET_ID_NOT_FOUND)
+        if known or self.turn_of(PUBCOMP, packet.packet_id) is None:
+            self.settle(self.owe(PUBCOMP, packet.packet_id), 0 if known else Reason.PACKET_ID_NOT_FOUND)
 
     # -- acknowledgements from the client -----------------------------------------------------------------------
 

@@ -57,6 +57,12 @@ class Sender(Protocol):
     def send_answer(self, head: bytes, packet_id: int, reason: int) -> None:
         """Send an acknowledgement."""
 
+    def turn_of(self, head: bytes, packet_id: int) -> int | None:
+        """Return the turn of an acknowledgement, or None if it is not owed."""
+
+    def settle(self, turn: int, reason: int) -> None:
+        """Send an acknowledgement that is owed, in its turn."""
+
     def fail(self, reason: Reason, why: str) -> None:
         """Disconnect the client."""
 
@@ -186,6 +192,16 @@ class Session:
         """Record that the client refused a QoS 2 message."""
         self.changes += 1
         self._inflight_bytes -= _size(self.inflight.pop(packet_id, None))
+
+    def answered(self, packet_id: int, *, is_accepted: bool) -> None:
+        """Record the upstream's answer to a QoS 2 message from the client. A refusal frees its packet id."""
+        if self.received.get(packet_id) is not False:
+            return
+        self.changes += 1
+        if is_accepted:
+            self.received[packet_id] = True
+        else:
+            del self.received[packet_id]
 
     def prune(self, may_read: Callable[[str], bool]) -> None:
         """Drop what a returning client must not get: messages with QoS 0, and topics that it may no longer read."""

@@ -9,7 +9,7 @@ from .connection import Connection
 from .message import Message
 
 Answer = Callable[[int], None]
-"""Called with a reason code once a message is accepted or refused."""
+"""Called once for each message, with a reason code, even if it is dropped. The client's later ones wait for that."""
 
 
 class Access(Protocol):

@@ -16,4 +16,5 @@ class Accepted(Enum):
     ONE_COPY = "a client's subscriptions overlap"
     NAMESAKE = "a user is removed"
     RETAINED_OUTLIVES_RIGHT = "a user loses the right to a topic"
+    NO_SUBSCRIBERS = "nobody has subscribed to an MQTT 5 client's message"
     REASON = "the broker disconnects an MQTT 5 client"

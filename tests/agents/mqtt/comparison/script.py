@@ -11,13 +11,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from kvagents.mqtt.codec import Connect, Property, Publish, Subscribe, Subscription, Unsubscribe, Will
+from kvagents.mqtt.codec import Connect, Property, Publish, Reason, Subscribe, Subscription, Unsubscribe, Will
 from tests.agents.mqtt.comparison.accepted import Accepted
 from tests.agents.mqtt.comparison.systems import Hosts, Login, Mosquitto
 from tests.agents.mqtt.comparison.wire import Wire
 
 FEATURES = ("wills", "one will topic", "births", "new ids", "takeovers", "moves", "bursts", "slow readers")
 RARE_FEATURES = ("overlaps", "options", "properties", "rights", "logins")
+EXPIRY_S = 86_400
 
 
 class Wires(NamedTuple):
@@ -30,6 +31,13 @@ class Heard(NamedTuple):
     qos: int
     retain: bool
     properties: str
+    expires: bool
+
+
+class News(NamedTuple):
+    answers: list[str]
+    acknowledgements: list[str]
+    messages: dict[str, list[Heard]]
 
 
 @dataclass(eq=False)
@@ -61,6 +69,7 @@ class Script:
         self._mosquitto = mosquitto
         self._hosts = hosts
         self._rng = rng = random.Random(seed)
+        self._burst_rng = random.Random(f"bursts {seed}")
         self._features = {name for name in FEATURES if rng.random() < 0.5}
         self._features |= {name for name in RARE_FEATURES if rng.random() < 0.25}
         self._filters = rng.choice((["#"], ["state/+", "will/#"], ["state/x", "state/y", "will/+"]))
@@ -173,8 +182,19 @@ class Script:
             properties = {}
             if payload and client.level == 5 and self._does("properties"):
                 properties[Property.RESPONSE_TOPIC] = f"reply/{len(self.log)}"
+                properties[Property.MESSAGE_EXPIRY] = EXPIRY_S
             qos = self._rng.choice(levels)
             messages.append(Publish(self._rng.choice(topics), payload, qos, retain=self._toss(), properties=properties))
+        self._request(client, *messages)
+        if "bursts" in self._features:
+            self._publish_unheard(client)
+
+    def _publish_unheard(self, client: Client) -> None:
+        """Mix all kinds of acknowledgement. No filter of a script matches these topics, and one is forbidden."""
+        messages = []
+        for _ in range(4):
+            topic = self._burst_rng.choice((f"unheard/{self._top}/a", f"unheard/{self._top}/b", "forbidden"))
+            messages.append(Publish(topic, b"on", self._burst_rng.randrange(3), self._burst_rng.random() < 0.5))
         self._request(client, *messages)
 
     def _subscribe(self, client: Client) -> None:
@@ -281,15 +301,21 @@ class Script:
             if expected != actual:
                 yield f"{client.name} got from mosquitto {expected}\n{client.name} got from us        {actual}"
 
-    def _take_news(self, wire: Wire) -> tuple[list[str], dict[str, list[Heard]]]:
+    def _take_news(self, wire: Wire) -> News:
         by_topic = defaultdict(list)  # Accepted.ORDER_OF_TOPICS
         for message in wire.messages:
             properties = message.properties.get(Property.RESPONSE_TOPIC, "")
-            by_topic[message.topic].append(Heard(message.payload, message.qos, message.retain, properties))
+            expires = Property.MESSAGE_EXPIRY in message.properties
+            by_topic[message.topic].append(Heard(message.payload, message.qos, message.retain, properties, expires))
         if "overlaps" in self._features:  # Accepted.ONE_COPY
             for topic, copies in by_topic.items():
                 by_topic[topic] = [max(same) for _, same in groupby(copies, lambda heard: heard.payload)]
-        answers = wire.answers
+        acknowledgements = []
+        for packet in wire.acknowledgements:
+            reason = 0 if packet.reason == Reason.NO_MATCHING_SUBSCRIBERS else packet.reason  # Accepted.NO_SUBSCRIBERS
+            acknowledgements.append(f"{type(packet).__name__} {packet.packet_id} {reason:d}")
+        news = News(wire.answers, acknowledgements, dict(sorted(by_topic.items())))
+        wire.acknowledgements = []
         wire.messages = []
         wire.answers = []
-        return answers, dict(sorted(by_topic.items()))
+        return news

@@ -83,7 +83,8 @@ class System:
         self._serial += 1
         logins = {**logins, f"edition{self._serial}": Login("nothing"), "probe": Login("marker/#")}
         hashes = {name: Hash.of(login.password, b"%12d" % self._serial, 0) for name, login in logins.items()}
-        rules = "".join(f"user {name}\ntopic {login.right} {login.topics}\n" for name, login in logins.items())
+        rules = "pattern write unheard/#\n"
+        rules += "".join(f"user {name}\ntopic {login.right} {login.topics}\n" for name, login in logins.items())
         rewrite(self.folder / "users", password_file(hashes).encode())
         rewrite(self.folder / "acl", f"{rules}topic write edition/{self._serial}\n".encode())
 

@@ -16,11 +16,12 @@ PATIENCE_S = 90
 
 
 class Wire:
-    """`messages` has the messages that have come, and `answers` all else that a program would notice."""
+    """Keeps what has come: `messages`, the `acknowledgements` of its own, and all other `answers` that matter."""
 
     def __init__(self, port: int, connect: codec.Connect) -> None:
         self.messages: list[codec.Publish] = []
         self.answers: list[str] = []
+        self.acknowledgements: list[codec.Puback | codec.Pubrec | codec.Pubcomp] = []
         self.is_open = True
         self._socket = socket.create_connection(("127.0.0.1", port), PATIENCE_S)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -87,6 +88,8 @@ class Wire:
             self._socket.sendall(b"".join(codec.encode(packet, self._level) for packet in packets))
 
     def _handle(self, packet: codec.Packet) -> None:
+        if isinstance(packet, codec.Puback | codec.Pubrec | codec.Pubcomp):
+            self.acknowledgements.append(packet)
         match packet:
             case codec.Publish():
                 self._take_message(packet)
