@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from kvhouse.testing import play
+from kvhouse.testing import ScenarioError, play
 from tests.houses.recipe_stories import PLAYED, RECIPES, RULES, SHOWN, companions, scenario
 from tests.houses.second_steps import SecondStep, second_steps, sets_a_value
 
@@ -42,6 +42,22 @@ def test_each_recipe_that_sets_a_value_has_a_second_step() -> None:
 @pytest.mark.parametrize(("step", "route"), list(commands()))
 def test_the_opposite_command(step: SecondStep, route: str) -> None:
     play(step.scenario(route))
+
+
+@pytest.mark.slow
+def test_a_value_that_is_back_by_the_end_has_not_lasted() -> None:
+    text = """
+        hosts pi
+        device board gpio on pi
+        relay home.lamp on board
+        agent rules house on pi
+        entry agent.rules.house.blink {in: home, when: go, do: [5 s, {lamp: true}, 5 s, {lamp: false}]}
+        run 5 s
+        send home.go true
+        for 30 s expect real home.lamp = false
+    """
+    with pytest.raises(ScenarioError, match="it is True"):
+        play(text)
 
 
 @pytest.mark.slow
