@@ -1,4 +1,4 @@
-"""Brokers of earlier releases beside today's, and the upgrade of a folder."""
+"""Brokers of the last release beside today's, and the upgrade of a folder."""
 
 from contextlib import ExitStack, closing
 from itertools import product
@@ -9,7 +9,7 @@ from kvagents.mqtt.codec import Connect, Property, Publish, Subscribe, Subscript
 from kvnode.testing.processes import NodeProcess
 from tests.agents.mqtt.brokers import BrokerProcess
 from tests.agents.mqtt.comparison.wire import Wire, drain
-from tests.support.releases import environment_of, unpacked
+from tests.support.releases import LAST_RELEASE, environment_of, unpacked
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.needs("git:history")]
 
@@ -26,7 +26,7 @@ def subscriber(broker: BrokerProcess, connect: Connect, topic: str) -> Wire:
     return wire
 
 
-def check_exchange(source: BrokerProcess, target: BrokerProcess, topic: str, *, keeps_qos_0: bool) -> None:
+def check_exchange(source: BrokerProcess, target: BrokerProcess, topic: str) -> None:
     writer = Wire(source.port, Connect(5, topic, will=Will(topic, b"offline", 1, True)))
     with closing(writer), closing(subscriber(target, Connect(5, ""), topic)) as reader:
         cases = product((True, False), range(3), (b"on", b""), ({}, {Property.RESPONSE_TOPIC: "reply"}))
@@ -37,21 +37,21 @@ def check_exchange(source: BrokerProcess, target: BrokerProcess, topic: str, *, 
             drain(writer)
             message = next_message(reader)
             assert (message.payload, dict(message.properties)) == (payload, properties)
-            if keeps_qos_0 and not properties:
+            if not properties:
                 assert message.qos <= qos
         writer.vanish()
         assert next_message(reader).payload == b"offline"
 
 
 def test_messages_wills_and_sessions_pass_between_releases(tmp_path):
-    release = environment_of(unpacked("0.9.0", tmp_path))
+    release = environment_of(unpacked(LAST_RELEASE, tmp_path))
     with ExitStack() as stack:
         attic = stack.enter_context(NodeProcess("attic", tmp_path, env=release))
         cellar = stack.enter_context(NodeProcess("cellar", tmp_path, peers=[attic.address]))
         old = stack.enter_context(BrokerProcess(attic, tmp_path, "--data", f"{tmp_path}/broker", env=release))
         new = stack.enter_context(BrokerProcess(cellar, tmp_path))
-        check_exchange(new, old, "down", keeps_qos_0=True)
-        check_exchange(old, new, "up", keeps_qos_0=False)
+        check_exchange(new, old, "down")
+        check_exchange(old, new, "up")
 
         resume = Connect(4, "gate", clean_start=False)
         gate = subscriber(old, resume, "gate/#")
@@ -77,9 +77,9 @@ def test_messages_wills_and_sessions_pass_between_releases(tmp_path):
             assert gate.answers == ["connected 0, session True"]
 
 
-def test_messages_and_wills_with_an_expiry_interval_pass_release_1_0(tmp_path):
+def test_messages_and_wills_with_an_expiry_interval_pass_the_last_release(tmp_path):
     """The old host lies between two new ones. Its own subscribers get each payload as before."""
-    release = environment_of(unpacked("1.0.0", tmp_path))
+    release = environment_of(unpacked(LAST_RELEASE, tmp_path))
     expiry = {Property.MESSAGE_EXPIRY: 86_400}
     with ExitStack() as stack:
         hall = stack.enter_context(NodeProcess("hall", tmp_path, env=release))
@@ -101,4 +101,4 @@ def test_messages_and_wills_with_an_expiry_interval_pass_release_1_0(tmp_path):
         at_old, at_new = map(next_message, readers)
         assert (at_old.payload, at_new.payload) == (b"offline", b"offline")
         assert Property.MESSAGE_EXPIRY in at_new.properties
-        check_exchange(old, new, "up", keeps_qos_0=True)
+        check_exchange(old, new, "up")
