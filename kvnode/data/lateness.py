@@ -17,7 +17,7 @@ PROMPT_S: Final = 1.0
 TOO_LATE_S: Final = 60.0
 """An event that was held up this long still counts as a reading, but must not act."""
 AGAIN: Final = " [again]"
-"""Marks what must not act: an event that may have arrived before, or a reading that only restates an old press."""
+"""Marks what must not act: an event that may have arrived before, the restatement of a press, or a loaded value."""
 _DELAY: Final = re.compile(r" \[late (\d{1,10}\.\d) s\]")
 EXPIRES: Final = " [expires "
 _EXPIRY: Final = re.compile(r" \[expires (\d{1,10}) s\]")

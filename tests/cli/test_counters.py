@@ -56,7 +56,7 @@ def test_an_export_restores_the_total_after_a_fold(kv, tree, tmp_path, monkeypat
     file = tmp_path / "plant.jsonl"
     file.write_text(kv(export, "plant", "--format", "jsonl").out)
     assert " 0 written" in kv("load", str(file)).out
-    monkeypatch.setattr("kvnode.cli.commands.load.BATCH_PATHS", batch_paths)
+    monkeypatch.setattr("kvnode.cli.entries.loading.BATCH_PATHS", batch_paths)
     tree.batch([Put("plant.starts.cellar", 10), Del(FIRST)])
     tree.increment("plant.starts", 5)
     assert kv("load", str(file)).code == 0

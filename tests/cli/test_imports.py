@@ -40,6 +40,7 @@ def test_a_saved_state_is_taken_over_once(tmp_path: Path, kv_here: Kv) -> None:
         listed = kv_here("list", "--node", node.address, "--format", "jsonl").lines
     root = {"path": ":", "why": "the root cannot hold a value"}
     counts = {"paths": 4, "written": 4, "unchanged": 0, "hidden": 1, "deleted": 2, "skipped": [root], "dry_run": False}
+    counts |= {"commands": 0, "readings": 0}
     assert first == counts
     assert again == counts | {"written": 0, "unchanged": 4}
     assert below == counts

@@ -19,8 +19,8 @@ from trio.testing import MockClock
 
 from kvnode.cli.commands import move
 from kvnode.cli.commands.add import add_to
-from kvnode.cli.commands.load import Counts, write_items
 from kvnode.cli.connecting.session import CommandSession
+from kvnode.cli.entries.loading import Counts, Loader
 from kvnode.cli.errors import CliError
 from kvnode.cli.inputs.lines import Item
 from kvnode.client import Change, Put, connect, sync
@@ -238,7 +238,7 @@ def test_load_waits_for_a_restart_longer_than_a_read_would() -> None:
     async def load_early() -> None:
         async with connect("memory:a", transport=MemoryTransport(), patient=True) as client:
             with pytest.raises(CliError, match="within 60 s"):
-                await write_items(CommandSession(client, "a", 60), items(), Counts(), "memory", lambda: None)
+                await Loader(CommandSession(client, "a", 60), Counts(), "memory", lambda: None).write(items())
 
     trio.run(load_early, clock=MockClock(autojump_threshold=0))
 

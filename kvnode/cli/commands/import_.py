@@ -10,13 +10,16 @@ import asyncclick as click
 from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
+from kvnode.cli.entries.loading import Counts
 from kvnode.cli.errors import usage
 from kvnode.core.path import Path, PathError
 from kvnode.data.importing.moat import MoatError, MoatState, Skipped, read_state
 from kvnode.data.text.plural import counted
 
-from .import_shared import below_option, dry_run_option, first_lines, write_values
-from .load import Counts
+from .import_shared import below_option, counts_row, dry_run_option, first_lines, write_values
+
+IMPORTER: Final = "kv import moat"
+"""The author of what is imported, by which a later import knows the values that it may replace."""
 
 group: Final = KvGroup(
     "import",
@@ -54,9 +57,9 @@ async def moat(
 ) -> None:
     """Import FILE, a state or log of changes saved by moat-kv (moat kv server ... save).
 
-    Values that differ are written, and nothing is deleted, so it is safe to repeat. Entries that cannot be imported are
-    listed with the reason. The hidden tree of moat-kv (below null) goes to @.moat, where it has no effect. Credentials
-    of users are not imported.
+    It replaces only values that an import has written, and deletes nothing, so it is safe to repeat. Entries that are
+    not imported are listed with the reason. The hidden tree of moat-kv (below null) goes to @.moat, where it has no
+    effect. Credentials of users are not imported.
 
     The entries for 1-Wire, KNX, GPIO, WAGO, Akumuli and the inventory are also converted to entries below agent and
     inv.
@@ -66,7 +69,8 @@ async def moat(
     out = console.output()
     state = _read(file, partial=partial)
     agents = {} if no_convert else add_agents(state.values)
-    counts = await write_values(console, _moved_below(state, below), state.skipped, ack, dry_run=dry_run)
+    values = _moved_below(state, below)
+    counts = await write_values(console, values, state.skipped, ack, dry_run=dry_run, importer=IMPORTER)
     out.one(
         _report(state, counts, dry_run) | agents,
         lambda: "\n".join([_summary(state, counts, dry_run), *describe(agents)]),
@@ -102,9 +106,7 @@ def _moved_below(state: MoatState, below: Path) -> dict[Path, Any]:
 
 def _report(state: MoatState, counts: Counts, dry_run: bool) -> dict[str, Any]:
     return {
-        "paths": counts.paths,
-        "written": counts.written,
-        "unchanged": counts.unchanged,
+        **counts_row(counts),
         "hidden": state.hidden(),
         "deleted": state.deleted,
         "skipped": [{"path": path, "why": why} for path, why in state.skipped],
@@ -113,8 +115,7 @@ def _report(state: MoatState, counts: Counts, dry_run: bool) -> dict[str, Any]:
 
 
 def _summary(state: MoatState, counts: Counts, dry_run: bool) -> str:
-    written = f"{counts.written} written, {counts.unchanged} unchanged"
-    done = "would be written where they differ" if dry_run else written
+    done = "would be written where they differ" if dry_run else str(counts)
     lines = [f"{counted(counts.paths, 'value')}: {done}"]
     if hidden := state.hidden():
         some = counted(hidden, "of them is", "of them are")

@@ -11,6 +11,7 @@ from kvnode.cli.arguments.idle_options import overridden_by
 from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import KvCommand, command
 from kvnode.cli.console import Console
+from kvnode.cli.entries.loading import Counts
 from kvnode.cli.errors import usage
 from kvnode.cli.inputs.lines import opened
 from kvnode.cli.inputs.stdin import read_chunk
@@ -21,8 +22,7 @@ from kvnode.data.importing.result import Imported, Options
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
 
-from .import_shared import below_option, dry_run_option, first_lines, write_values
-from .load import Counts
+from .import_shared import below_option, counts_row, dry_run_option, first_lines, write_values
 
 MAX_MIB: Final = 64
 MAX_YAML_MIB: Final = 4
@@ -78,7 +78,7 @@ async def _read(file: str, reader: Reader, options: Options, limit_mib: int) -> 
 
 
 def _report(found: Imported, counts: Counts, dry_run: bool) -> dict[str, Any]:
-    report: dict[str, Any] = {"paths": counts.paths, "written": counts.written, "unchanged": counts.unchanged}
+    report: dict[str, Any] = counts_row(counts)
     report |= {"skipped": [one._asdict() for one in found.skipped], "notes": found.notes, "dry_run": dry_run}
     if dry_run:
         report["values"] = [{"path": str(path), "value": to_data(value)} for path, value in found.values.items()]
@@ -91,7 +91,7 @@ def _summary(found: Imported, counts: Counts, dry_run: bool) -> str:
         lines = [f"{values} would be imported"]
         lines += first_lines(list(found.values), lambda path: f"{path} = {short_value(found.values[path])[:200]}")
     else:
-        lines = [f"{values}: {counts.written} written, {counts.unchanged} unchanged"]
+        lines = [f"{values}: {counts}"]
     if found.skipped:
         lines += [f"{len(found.skipped)} skipped:", *first_lines(found.skipped, ": ".join)]
     if found.notes:

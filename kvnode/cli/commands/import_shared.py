@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from dataclasses import asdict
 from typing import Any, Final
 
 import asyncclick as click
@@ -10,6 +11,7 @@ import asyncclick as click
 from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.checks.loaded_entries import LoadedEntries
 from kvnode.cli.console import Console
+from kvnode.cli.entries.loading import Counts, Loader
 from kvnode.cli.halfway import halfway
 from kvnode.cli.inputs.lines import Item
 from kvnode.cli.output.progress import Progress
@@ -17,8 +19,6 @@ from kvnode.cli.output.text import printable
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path
 from kvnode.data.importing.moat import Skipped
-
-from .load import Counts, write_items
 
 _SHOWN: Final = 20
 
@@ -29,16 +29,22 @@ dry_run_option: Final = click.option("--dry-run", is_flag=True, help="Show what 
 
 
 async def write_values(
-    console: Console, values: Mapping[Path, Any], skipped: list[Skipped], ack: str, *, dry_run: bool
+    console: Console,
+    values: Mapping[Path, Any],
+    skipped: list[Skipped],
+    ack: str,
+    *,
+    dry_run: bool,
+    importer: str | None = None,
 ) -> Counts:
-    """Write the values that differ. Those that the node refuses are added to `skipped`."""
+    """Write the values that differ, as :class:`Loader` does. Those that the node refuses are added to `skipped`."""
     counts = Counts(paths=len(values))
     if dry_run:
         return counts
 
     async def items() -> AsyncIterator[Item]:
         for path, value in values.items():
-            yield Item(path, value, pack(value), None)
+            yield Item(path, value, pack(value), None, saved_by="")
 
     def refused(path: Path, why: str) -> None:
         skipped.append(Skipped(str(path), why))
@@ -49,9 +55,14 @@ async def write_values(
     loaded = LoadedEntries()
     async with console.session() as link:
         with halfway(), Progress(counts.paths) as progress:
-            await write_items(link, loaded.noting(items()), counts, ack, advance, refused)
+            await Loader(link, counts, ack, advance, refused, importer).write(loaded.noting(items()))
         await loaded.report(link)
     return counts
+
+
+def counts_row(counts: Counts) -> dict[str, int]:
+    """Return the figures for scripts. An import lists what it has skipped instead of counting it."""
+    return {name: count for name, count in asdict(counts).items() if name != "skipped"}
 
 
 def first_lines(items: Sequence[Any], show: Callable[[Any], str]) -> list[str]:

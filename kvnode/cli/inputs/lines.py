@@ -13,9 +13,10 @@ import binascii
 import os
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any
+from datetime import datetime, timedelta
+from typing import Any, Final
 
 import msgspec
 
@@ -25,6 +26,8 @@ from kvnode.cli.inputs.stdin import STDIN_FD
 from kvnode.codec.values import from_json, pack
 from kvnode.core.path import Path, typed
 from kvnode.data.counters import counter_of_run_share, is_number, share_among
+
+_LIVE: Final = timedelta(seconds=10)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +39,8 @@ class Item:
     packed: bytes
     expiry: int | None
     ttl_ms: int | None = None
+    saved_by: str | None = None
+    """The author of a value that was saved earlier, or "" if unknown. None stands for a value that is meant now."""
 
 
 @contextmanager
@@ -63,6 +68,7 @@ class _Version(msgspec.Struct):
     dot: str
     stamp: int
     value: Any
+    author: str = ""
     expiry: int | None = None
     lease: tuple[str, int] | None = None
 
@@ -81,8 +87,11 @@ class _Plain(msgspec.Struct):
     value: Any
 
 
-def item_of(where: str, row: dict[str, Any]) -> Item | None:
-    """Return a row's winning version (greatest stamp, then dot), or None if it has no value. Raises CliError."""
+def item_of(where: str, row: dict[str, Any], now: datetime | None = None) -> Item | None:
+    """Return a row's winning version (greatest stamp, then dot), or None if it has no value. Raises CliError.
+
+    Give the time `now` for the rows of a pipe, where ``kv watch`` may pass on changes as they happen.
+    """
     if not row.keys() & {"versions", "value"} and row.keys() & {"node", "below"}:
         raise usage(f"{where}: no value; export with kv list, without --keys")
     try:
@@ -91,7 +100,7 @@ def item_of(where: str, row: dict[str, Any]) -> Item | None:
                 raise usage(f"{where}: a lease can be loaded only from the output of kv dump")
             plain = msgspec.convert(row, _Plain)
             value = from_json(plain.value)
-            return Item(Path.parse(typed(plain.path)), value, pack(value), None)
+            return Item(Path.parse(typed(plain.path)), value, pack(value), None, saved_by=_saved_by(row, now))
         line = msgspec.convert(row, _Line)
         path = Path.parse(typed(line.path))
         if not line.versions:
@@ -100,9 +109,20 @@ def item_of(where: str, row: dict[str, Any]) -> Item | None:
         value = from_json(best.value)
         if counter_of_run_share(path) and all(is_number(version.value) for version in line.versions):
             value = share_among(version.value for version in line.versions)
-        return Item(path, value, pack(value), best.expiry, None if best.lease is None else best.lease[1])
+        ttl_ms = None if best.lease is None else best.lease[1]
+        return Item(path, value, pack(value), best.expiry, ttl_ms, best.author)
     except (msgspec.ValidationError, ValueError) as exc:
         raise usage(f"{where}: not a line of a dump: {exc}") from None
+
+
+def _saved_by(row: dict[str, Any], now: datetime | None) -> str | None:
+    """Return the author in a row that ``kv`` has printed, unless that has only just been written."""
+    if "dot" not in row:
+        return None
+    with suppress(TypeError, ValueError):
+        if now is not None and abs(now - datetime.fromisoformat(row.get("time", ""))) < _LIVE:
+            return None
+    return str(row.get("author") or "")
 
 
 def record_of(where: str, row: dict[str, Any]) -> bytes:

@@ -32,7 +32,7 @@ from kvagents.rules.model.running import LastEvaluation, Running, SeenChange
 from kvagents.rules.parsing.rule import AUTHOR, TIME_NAMES, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SERVER_WAIT_S
-from kvnode.data.lateness import delay_of
+from kvnode.data.lateness import AGAIN, delay_of
 from kvnode.model.sources import Quality
 
 OLD_NEWS_FOR: Final = timedelta(minutes=10)
@@ -124,7 +124,7 @@ class Gaps:
         """Record an event, or a change from the value `old`. Call this before :meth:`on_change`."""
         written_at = min(fact.time or now, now)
         reported_at = written_at - self._facts.own_writes.late_by(path, fact.value, written_at)
-        reported_at -= timedelta(seconds=delay_of(fact.author))
+        reported_at -= UNKNOWN_AGE if AGAIN in fact.author else timedelta(seconds=delay_of(fact.author))
         earliest = reported_at
         if fact.at_rest is None and old is not None:
             earliest = min(reported_at, self._gap_before(path, before, fact, now))
