@@ -546,13 +546,14 @@ class Client:
         """Ask the device behind `path` to take `value`, and wait up to `timeout` seconds for the outcome.
 
         The reading at `path` is left to the device's agent. A value that no agent provides is written as its kind
-        requires. With `ttl`, the command is a lease. Raises Refused (``read_only``, ``bad_value``) and the errors of
-        :meth:`set`.
+        requires. With `ttl`, the command is a lease. One that may open an entrance is awaited for the ten seconds
+        in which it can be sent. Raises Refused (``read_only``, ``bad_value``) and the errors of :meth:`set`.
         """
         from kvnode.model.outcomes import Outcome, Result
 
         from .entries import ONLY_STORED, may_lack_devices
-        from .points import command_group, command_path, fitted, group_writes, load_commanded, outcomes
+        from .outcomes import command_group, outcomes
+        from .points import command_path, fitted, group_writes, load_commanded
         from .undeclared import await_declaration
 
         with time_limit(timeout):

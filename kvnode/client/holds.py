@@ -23,8 +23,8 @@ from kvnode.model.sources import ACTION
 from .entries import Entries
 from .errors import Refused, refused
 from .items import Del
+from .outcomes import command_group, outcomes
 from .points import (
-    command_group,
     command_path,
     fitted,
     group_writes,
@@ -33,7 +33,6 @@ from .points import (
     load_subtree,
     main_part,
     members_of,
-    outcomes,
     read_point,
     visible,
 )

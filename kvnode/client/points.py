@@ -1,4 +1,4 @@
-"""Reads points and commands them: the requests behind :meth:`Client.point` and :meth:`Client.command`."""
+"""Reads points, and finds where their commands go, for :meth:`Client.point` and :meth:`Client.command`."""
 
 from __future__ import annotations
 
@@ -11,35 +11,33 @@ from typing import Any, Final, TypeVar
 import anyio
 import msgspec
 
-from kvnode.core.path import Path, Pattern
-from kvnode.core.ticks import Dot
+from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, names_an_end
 from kvnode.model.device_model.functions import whole_of
-from kvnode.model.groups import Group, Member, reading_of, result_of_all
+from kvnode.model.device_model.model import Device
+from kvnode.model.groups import Group, Member, reading_of
 from kvnode.model.holds import HOLDS, Decision
 from kvnode.model.kinds import device_types
-from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
+from kvnode.model.outcomes import Outcome, Result, record_of
 from kvnode.model.points import TYPES, Point, Points, may_be_part
 from kvnode.model.quality import Verdict
-from kvnode.model.sources import ACTION, STATUS, Source, declaration_in
+from kvnode.model.sources import STATUS, Source, agent_path, declaration_in
 from kvnode.model.with_groups import WithGroups
 
 from .entries import Entries
-from .errors import KvError, NotFound, Refused, refused
-from .items import Change, Del, Put, Reading, Uptodate
-from .time_limits import SHORTEST_S, time_left
+from .errors import NotFound, Refused, refused
+from .items import Change, Put, Reading
+from .time_limits import time_left
 
 R = TypeVar("R", bound=Reading)
 
-GRACE_S: Final = 2.0
-"""The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
-LOCK_GRACE_S: Final = 4.0
-"""The same for a lock, whose agent takes three seconds to report that it is on its way."""
 _DEVICE_DEPTH: Final = 2
 """The levels between a device and its parts, as in ``lamp.light.brightness``."""
+_AGENT_DEPTH: Final = 3
+_ENABLING_S: Final = 2.5
 _NO_DEVICES: Final = (("@",), ("agent",), ("mqtt",), ())
 
 
@@ -56,13 +54,6 @@ class PointState:
     """The hold or command in force, according to the device's agent."""
     safety: Reading | None = None
     """The entry of the safety hold that the agent enforces."""
-
-
-@dataclass(frozen=True, slots=True)
-class _Sent:
-    dot: Dot
-    author: str = ""
-    lease: None = None
 
 
 async def visible(client: Entries, path: Path) -> Reading | None:
@@ -152,6 +143,17 @@ async def _load_members(client: Entries, points: Points, group: Path) -> None:
         seen += [inner for inner in dict.fromkeys(about.members if about else ()) if inner not in seen]
 
 
+async def load_device_of(client: Entries, path: Path, source: Source) -> Device | None:
+    """Return the device that a point is a part of."""
+    from kvnode.model.device_model.finding import find_devices
+
+    points = Points()
+    top = path.parent if source.device is None else source.device.whole or source.device.path
+    await load_subtree(client, points, SOURCES / top, _DEVICE_DEPTH)
+    await load_subtree(client, points, ABOUT / top, _DEVICE_DEPTH)
+    return find_devices(points).owner(path)
+
+
 async def members_of(client: Entries, path: Path) -> list[Path]:
     """Return the points of a group that no bus has, or none for any other path."""
     points = await load_meaning(client, path)
@@ -198,15 +200,6 @@ def group_writes(points: Points, path: Path, value: Any, ttl: float | None = Non
     }
 
 
-async def command_group(
-    client: Entries, points: Points, writes: Mapping[Path, Put], wait_s: float, author: str | None = None
-) -> Result:
-    """Send all of :func:`group_writes` or none, and wait for their outcomes."""
-    written = await client.batch(writes.values(), author=author)
-    dots = {member: version.dot for member, version in zip(writes, written, strict=True)}
-    return result_of_all(await outcomes(client, points, dots, wait_s))
-
-
 async def main_part(client: Entries, path: Path) -> Path:
     """Return the point that `path` stands for: itself, or a part of the device at that path.
 
@@ -231,7 +224,8 @@ async def _mode_for(client: Entries, points: Points, path: Path) -> object:
 async def load_commanded(client: Entries, path: Path, value: Any = None) -> tuple[Points, Path]:
     """Return an index, and the point that a command for `path` is meant for.
 
-    Raises Refused (``read_only``) rather than let a command for a device turn into a plain write.
+    Raises Refused (``read_only``) rather than let a command for a device turn into a plain write, or wait for a device
+    that is disabled.
     """
     points = await load_meaning(client, path)
     if path in points.sources and points.sources[path].kind in RELAY_KINDS and names_an_end(value):
@@ -242,9 +236,33 @@ async def load_commanded(client: Entries, path: Path, value: Any = None) -> tupl
         points = await load_points(client, [meant])
     elif (mistake := points.misdirected(path, mode)) is not None:
         raise refused("read_only", mistake)
+    if points.is_disabled(meant):
+        await _await_enabling(client, points, meant)
     if meant in points.sources or meant != path:
         await load_subtree(client, points, ABOUT / meant, 0)
     return points, meant
+
+
+async def _await_enabling(client: Entries, points: Points, path: Path) -> None:
+    """Raise Refused for a disabled point, unless its entry has just been enabled and its agent follows in time."""
+    source = points.sources[path]
+    chain = (Path(source.config[:size]) for size in range(len(source.config), _AGENT_DEPTH - 1, -1))
+    entries = [entry.value for above in chain if (entry := await visible(client, above)) is not None]
+    said = [entry["enabled"] for entry in entries if isinstance(entry, dict) and "enabled" in entry]
+    if entries and said[:1] != [False]:
+        with anyio.move_on_after(time_left(_ENABLING_S * 2) / 2):
+            async with client.follow([STATUS / agent_path(source.agent)], events=False) as stream:
+                while points.is_disabled(path):
+                    for item in await stream.take():
+                        if isinstance(item, Change):
+                            points.take(item.path, item.value)
+            return
+    raise disabled_refusal(path, source)
+
+
+def disabled_refusal(path: Path, source: Source) -> Refused:
+    """Return the refusal of a command for a point whose entry is disabled."""
+    return refused("read_only", f"nothing was switched: {path} is disabled in the agent {source.agent}")
 
 
 def fitted(points: Points, path: Path, value: Any) -> Any:
@@ -317,113 +335,3 @@ def command_path(path: Path, source: Source | None) -> Path:
     if source.set is None:
         raise refused("read_only", f"{path} is a reading of {source.agent}, which takes no commands for it")
     return source.set
-
-
-async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
-    """Wait up to `wait_s` for the results of commands, given by the path of their point. Updates `points`."""
-    waiting = _Waiting(points, dots)
-    one_look_s = min(wait_s, SHORTEST_S)  # if the write has used up the time, the result may be there already
-    with anyio.move_on_after(max(time_left(wait_s), one_look_s)) as limit:
-        if wait_s > 0 and waiting.open():
-            async with client.follow(waiting.patterns(), events=False) as stream:
-                grace_ends, deadline = anyio.current_time() + waiting.grace_s(), limit.deadline
-                while open_ := waiting.open():
-                    are_likely = not any(_is_open(waiting.result(path)) for path in open_)
-                    limit.deadline = min(deadline, grace_ends) if are_likely else deadline
-                    for item in await stream.take():
-                        waiting.take(item)
-    for path, src in waiting.given_up().items():
-        with suppress(KvError):  # a newer command has replaced it
-            await client.batch([Del(src, frozenset([dots[path]]))])
-    return {path: waiting.final_result(path) for path in dots}
-
-
-def _is_open(result: Result) -> bool:
-    return result.outcome is Outcome.PENDING or result == ON_ITS_WAY
-
-
-class _Waiting:
-    """The commands whose outcomes are awaited."""
-
-    def __init__(self, points: Points, dots: Mapping[Path, Dot]) -> None:
-        self._points: Final = points
-        self._dots: Final = dots
-        self._sources: Final = {
-            path: source for path in dots if (source := points.sources.get(path)) is not None and source.set is not None
-        }
-        self._newest: Final[dict[Path | None, Change]] = {}
-        self._answered: Final[dict[Path, Result]] = {}
-        self._is_live = False
-
-    def patterns(self) -> list[Path | Pattern]:
-        """The entries to follow: statuses, records, and the commands themselves."""
-        paths = [record_of(source) for source in self._sources.values()]
-        paths += [source.set for source in self._sources.values()]
-        paths += [entry for path in self._sources for entry, _ in self._points.needs(path) if entry.is_below(STATUS)]
-        return [path for path in dict.fromkeys(paths) if path is not None]
-
-    def take(self, item: object) -> None:
-        """Note an item of the stream."""
-        self._is_live |= isinstance(item, Uptodate)
-        if isinstance(item, Change):
-            self._newest[item.path] = item
-            self._points.take(item.path, item.value)
-        for path in self._sources.keys() - self._answered.keys():
-            last, newest = self._points.last(path), self._newest.get(self._sources[path].set)
-            if last is not None and last.dot == str(self._dots[path]):
-                if last.result != ON_ITS_WAY:
-                    self._answered[path] = last.result
-            elif last is not None and newest is not None and self._is_live and last.dot == str(newest.dot):
-                replaced = Result(Outcome.OVERRULED, f"a command by {unmarked(newest.author)} has replaced it")
-                self._answered[path] = last.result if last.result.outcome is Outcome.OVERRULED else replaced
-
-    def open(self) -> list[Path]:
-        """The points from which an answer may still come."""
-        return [
-            path
-            for path, source in self._sources.items()
-            if path not in self._answered and source.accepts is not None and self._is_visible(source)
-        ]
-
-    def grace_s(self) -> float:
-        """The time that agents get to contradict a likely outcome."""
-        return LOCK_GRACE_S if any(source.kind == "lock" for source in self._sources.values()) else GRACE_S
-
-    def given_up(self) -> dict[Path, Path]:
-        """The command paths of actions and locks that fail because their agent is away. It must not find them later."""
-        return {
-            path: source.set
-            for path, source in self._sources.items()
-            if source.set is not None and (source.accepts == ACTION or source.kind == "lock")
-            if path not in self._answered and self.result(path).outcome is Outcome.FAILED
-        }
-
-    def _is_visible(self, source: Source) -> bool:
-        return source.agent in self._points.statuses
-
-    def final_result(self, path: Path) -> Result:
-        """The result after the wait. A command that is neither answered nor withdrawn may still be carried out."""
-        result = self.result(path)
-        last = self._points.last(path)
-        is_of_earlier_lease = path not in self._answered and last is not None and last.dot != str(self._dots[path])
-        if result.outcome is Outcome.DONE and is_of_earlier_lease:  # this one may not have reached the agent
-            return Result(Outcome.SENT, "the renewal of a lease is not confirmed")
-        if result.outcome is not Outcome.FAILED or path in self._answered or path in self.given_up():
-            return result
-        agent = self._sources[path].agent
-        if self._points.statuses[agent].absence(agent, SYSTEM.now()) is not None:
-            return Result(Outcome.PENDING, result.message)
-        return Result(Outcome.FAILED, result.message, result.took, is_retried=True)
-
-    def result(self, path: Path) -> Result:
-        """The result so far. A value that no agent provides is done once it is written."""
-        source = self._sources.get(path)
-        if source is None:
-            return Result(Outcome.DONE)
-        if not self._is_visible(source):
-            return Result(Outcome.SENT, f"the reports of the agent {source.agent} cannot be read here")
-        newest = self._newest.get(source.set)
-        command = newest if newest is not None and newest.dot == self._dots[path] else _Sent(self._dots[path])
-        found = self._answered.get(path) or self._points.result(path, command, SYSTEM.now())
-        assert found is not None
-        return found

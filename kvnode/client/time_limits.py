@@ -30,6 +30,16 @@ def time_limit(seconds: float) -> Iterator[None]:
         _deadline.reset(token)
 
 
+@contextmanager
+def overtime(seconds: float) -> Iterator[None]:
+    """Like :func:`time_limit`, but in place of the current limit, which may have run out."""
+    token = _deadline.set(anyio.current_time() + seconds)
+    try:
+        yield
+    finally:
+        _deadline.reset(token)
+
+
 def time_left(most_s: float = math.inf) -> float:
     """Return the seconds that remain of the current limit, but no more than `most_s`."""
     deadline = _deadline.get()

@@ -12,6 +12,7 @@ from typing import Any, Final, Literal, NamedTuple
 from kvnode.core.path import Path, PathError
 
 from .device_model import Device, Devices, PartRole
+from .device_model.entrances import can_open, opens, shuts
 from .device_model.finding import devices_among
 from .effects import OPENINGS, Effect, effects_in
 from .points import Points
@@ -226,9 +227,7 @@ def paths_in(texts: object) -> list[Path]:
 def closes(household: Household, write: Consequence) -> bool:
     """Return True for a command that locks a lock, or shuts a door."""
     kinds = {household.points.point(path).kind_name for path in household.commanded_at(write.path) or [write.path]}
-    if kinds == {"lock"}:
-        return write.value is True
-    return kinds == {"cover"} and write.value == 0
+    return len(kinds) == 1 and shuts(kinds.pop(), write.value)
 
 
 def may_open(household: Household, write: Consequence, entrance: Device) -> bool:
@@ -238,9 +237,4 @@ def may_open(household: Household, write: Consequence, entrance: Device) -> bool
     part = next((part for part in entrance.parts if write.path in (part.path, part.point.command)), None)
     if part is None:  # it is a member of the group that is written
         return not (write.value is False and entrance.controls("switch"))
-    kind = part.point.kind_name
-    if part.role is not PartRole.CONTROL or part.name in ("stop", "close") or kind in ("light", "brightness"):
-        return False
-    if kind in ("move", "switch"):
-        return write.value is not (kind == "move")  # "down", or the release of a relay
-    return not (isinstance(write.value, str) and write.value.startswith("armed"))
+    return can_open(part) and opens(part.point.kind_name, write.value)

@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol, Self
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import to_data
 
-from .quality import Verdict
+from .quality import DISABLED, Verdict
 from .sources import Quality, Source, agent_path
 
 COMMANDS: Final = Path(("@", "commands"))
@@ -88,7 +88,8 @@ class Result:
         return row
 
     def __str__(self) -> str:
-        return f"{self.outcome}: {self.message}" if self.message else str(self.outcome)
+        word = "still trying" if self.is_retried else str(self.outcome)
+        return f"{word}: {self.message}" if self.message else word
 
 
 ON_ITS_WAY: Final = Result(Outcome.SENT, "the device may take a while")
@@ -157,7 +158,8 @@ def result_of(source: Source, command: Command, last: Last | None, verdict: Verd
     """Return what has become of a command so far. `verdict` is the present quality of its point."""
     if last is not None and last.dot == str(command.dot):
         return last.result
-    if verdict.quality is Quality.LOST:  # the outcome of an earlier lease then says nothing about this one
+    is_out_of_reach = verdict.quality is Quality.LOST or verdict.reason.startswith(DISABLED)
+    if is_out_of_reach:  # the outcome of an earlier lease then says nothing about this one
         return Result(Outcome.FAILED, verdict.reason)
     if last is not None and last.answers(command):
         return last.result

@@ -201,6 +201,12 @@ class Points:
         """Return True if an agent provides the value at `path`, or has withdrawn it."""
         return path in self.sources or path in self._withdrawn
 
+    def is_disabled(self, path: Path) -> bool:
+        """Return True if the agent of a point reports that its entry is disabled."""
+        source = self.sources.get(path)
+        status = None if source is None else self.statuses.get(source.agent)
+        return source is not None and status is not None and status.disables(source)
+
     def origin(self, path: Path) -> Source | None:
         """Return the declaration that the quality of a value depends on: that of its point, or of its rule."""
         return self.sources.get(path) or self.computed.get(path)

@@ -30,6 +30,8 @@ NOT_AVAILABLE: Final = "the device says that the value is not available"
 AWAITED: Final = "waiting for the device"
 CARRIED_OVER: Final = "waiting for the device after a takeover; its last value still counts"
 """Two reasons for ``unknown``. Rules and controllers recognise the second, so its text is part of the status format."""
+DISABLED: Final = "it is disabled in the agent"
+"""A reason for ``missing``, before the agent's name. Clients then refuse commands, so it is part of the format too."""
 _FAULTS: Final = {
     **dict.fromkeys(("bad_message", "bad_reading", "conversion", "power_on_value", "type"), _NONSENSE),
     **dict.fromkeys(("no_data", "no_value"), NOT_AVAILABLE),
@@ -200,6 +202,11 @@ class AgentStatus:
         if seen is not None and isinstance(every, (int, float)):
             times.append(seen + timedelta(seconds=every * MISSED))
         return times
+
+    def disables(self, source: Source) -> bool:
+        """Return True if the entry of a point is disabled."""
+        verdict = covering(self.down or {}, source.config)
+        return verdict is not None and verdict.reason.startswith(DISABLED)
 
     def absence(self, agent: str, now: datetime) -> Verdict | None:
         """Return the verdict on all values of an agent that is not running."""

@@ -89,7 +89,7 @@ BUGS = {
             f"{DRIVING}.admission._take_command": lambda original: (
                 lambda device, part, command: original(device, part, replace(command, written=device.wall))
             ),
-            "kvnode.client.points._Waiting.given_up": returns({}),
+            "kvnode.client.outcomes._Waiting.given_up": returns({}),
         },
     ),
     "outcomes are not recorded": Bug(1916, "causes_have_writes", {f"{DRIVING}.parts.PartState.answer": returns(None)}),

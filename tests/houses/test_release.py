@@ -6,7 +6,7 @@ import anyio
 
 from kvhouse.testing import House, run_house
 from kvnode.client import Outcome
-from kvnode.client.points import outcomes
+from kvnode.client.outcomes import outcomes
 
 
 def test_a_release_is_done_even_if_the_rule_is_quicker_than_the_client(monkeypatch):

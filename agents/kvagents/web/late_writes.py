@@ -1,7 +1,8 @@
 """Refuses a write that the network has held up.
 
 TCP delivers a request even after the page has given up, so a door could open minutes after the tap. A page therefore
-dates each write by this server's clock. A request without a date is taken as it comes.
+dates each write by this server's clock. A request without a date is taken as it comes. A command that is in time
+carries its delay on to the device's agent, which counts from the tap.
 """
 
 from __future__ import annotations
@@ -13,10 +14,13 @@ from aiohttp import web
 
 from kvagents.web.problem import Problem
 from kvnode.data.clock import SYSTEM
+from kvnode.data.lateness import PROMPT_S, delayed
 from kvnode.data.text.times import rfc3339
+from kvnode.model.device_model.entrances import OPENING_S
 
 SENT: Final = "Kvnode-Sent"
-MAX_AGE_S: Final = 10.0
+MAX_AGE_S: Final = OPENING_S
+_AGE_S: Final = "kvnode.age_s"
 
 
 async def refuse_if_late(request: web.Request) -> None:
@@ -32,3 +36,10 @@ async def refuse_if_late(request: web.Request) -> None:
     if abs(age_s) > MAX_AGE_S:
         detail = "this did not arrive in time, and was not carried out"
         raise Problem("too_late", detail, outcome="not_done", time=rfc3339(now))
+    request[_AGE_S] = age_s
+
+
+def author_of(request: web.Request, user: str | None) -> str | None:
+    """Return the author for a request's command, with its delay. None stands for that of the connection."""
+    author, age_s = request.query.get("author"), request.get(_AGE_S, 0.0)
+    return author if age_s < PROMPT_S else delayed(author or user or "web", age_s)

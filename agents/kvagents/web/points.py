@@ -8,6 +8,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from kvagents.web.arguments import duration_of, flag_of, path_of, place_of, value_in
+from kvagents.web.late_writes import author_of
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Outcome, Result
@@ -39,9 +40,8 @@ async def command(request: web.Request, visitor: Visitor) -> web.Response:
         raise Problem("bad_request", f"wait must be at most {MAX_WAIT_S:g} s")
     value = await value_in(request)
     visitor.count_write()
-    result = await visitor.kv.command(
-        path, value, timeout=wait_s or WRITE_TIMEOUT_S, ttl=ttl, author=request.query.get("author")
-    )
+    author = author_of(request, visitor.user)
+    result = await visitor.kv.command(path, value, timeout=wait_s or WRITE_TIMEOUT_S, ttl=ttl, author=author)
     return _outcome(path, result)
 
 
@@ -57,7 +57,8 @@ async def hold(request: web.Request, visitor: Visitor) -> web.Response:
         raise Problem("bad_request", "a hold needs its length, such as ?for=2h")
     value = await value_in(request)
     visitor.count_write()
-    return _outcome(path, await visitor.kv.hold(path, value, seconds, author=request.query.get("author")))
+    author = author_of(request, visitor.user)
+    return _outcome(path, await visitor.kv.hold(path, value, seconds, author=author))
 
 
 async def release(request: web.Request, visitor: Visitor) -> web.Response:

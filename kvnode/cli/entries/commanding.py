@@ -29,7 +29,8 @@ async def command_point(
 ) -> None:
     """Command the point at `path`. Raises CliError unless the device's agent carries the command out."""
     from kvnode.client import Outcome
-    from kvnode.client.points import command_path, outcomes
+    from kvnode.client.outcomes import outcomes
+    from kvnode.client.points import command_path
     from kvnode.client.rows import written_row
 
     target = command_path(path, points.sources[path])

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from kvagents.web.late_writes import MAX_AGE_S, SENT
+from kvnode.data.lateness import delay_of
 
 pytestmark = pytest.mark.integration
 
@@ -24,6 +25,11 @@ def test_only_a_prompt_write_is_carried_out(web, request_line, age_s):
     assert (refusal.status, refusal.data["code"], web.read("door")) == (409, "too_late", "locked")
     assert web.ask(*request_line.split(), "open", {SENT: refusal.data["time"]}).status == 200
     assert web.read("door") != "locked"
+
+
+def test_a_command_carries_the_delay_of_its_tap(web):
+    assert web.ask("POST", "commands/door", "open", dated(6)).status == 200
+    assert delay_of(web.ask("GET", "entries/door").data["author"]) >= 6
 
 
 @pytest.mark.parametrize("text", ["soon", "2027-01-02T12:00:00", ""])

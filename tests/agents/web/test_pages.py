@@ -238,4 +238,7 @@ def test_a_device_without_values_shows_its_parts_its_quality_and_outcomes(tab, w
     expect(page.locator(".hero")).to_contain_text("Last command: failed: <no>")
     expect(page.locator(".toasts")).to_contain_text("Lamp: failed: <no>")
     expect(page.get_by_role("switch")).not_to_be_checked()
+    web.write({"@.commands.knx.den.den.lamp.switch.set": {"last": last | {"retried": True, "message": "away"}}})
+    page.reload()
+    expect(page.locator(".hero")).to_contain_text("Last command: still trying: away")
     tab.check("device")

@@ -60,6 +60,7 @@ async def configured_rights(
     surveyed = survey(oldest_first(rows.values()), [root])
     own = [use for use in surveyed.uses if use.entry.is_below(root)]
     uses = list(rights.without_widening(own, by_agents, {user: held or []}))
+    uses += rights.dormant_points(surveyed, {user: held or []})
     if root in by_agents and options:
         uses += survey({root: dict(options)}).uses
     rules = rights.grants_of(surveyed, [root], uses)[user]

@@ -114,9 +114,10 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
     """Put an ordinary command in the request slot, unless the command is too old or was executed before."""
     rules = part.traits.rules
     was_executed = part.records.at_start.has_executed(command)
-    age_s = (device.wall - command.written).total_seconds()
+    age_s = command.age_s(device.wall)
+    limit_s = part.traits.age_limit_s(command)
     part.watchdog.on_command(command, part.renewal_due)
-    if not was_executed and age_s > rules.command_age_s and manual.is_waiting_hold(device, part, command, age_s):
+    if not was_executed and age_s > limit_s and manual.is_waiting_hold(device, part, command, age_s):
         manual.hold_unreached(device, part, command, command.mark.hold_s - age_s)
         return
     if not was_executed and (_is_untimely(device, part, command, age_s) or _has_expired(part, command)):
@@ -138,7 +139,7 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
     elif not was_executed and contest(part, command, device.sender):
         expires = math.inf
         if not part.traits.is_ageless(command.value):
-            expires = device.now + rules.command_age_s - max(age_s, 0.0)
+            expires = device.now + limit_s - max(age_s, 0.0)
         target = Target(command.value, Cause.COMMAND, command, expires=expires, lease_ends=lease_ends)
         request_slot.fill(device, part, target)
 
@@ -150,18 +151,20 @@ def _has_expired(part: PartState, command: Command) -> bool:
 
 
 def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: float) -> bool:
-    """Refuse a command that is too old, or an action that is dated too far ahead. Returns True if so."""
-    rules = part.traits.rules
-    if age_s > rules.command_age_s and not part.traits.is_ageless(command.value):
-        why = f"a command {age_s:.0f} s old is not carried out, {rules.command_age_s:g} s is the limit"
-        device.sender.expire(part, command, f"{why}: send it again")
+    """Refuse a command that is too old, or one for an action or a door that is dated too far ahead. True if so."""
+    traits = part.traits
+    limit_s = traits.age_limit_s(command)
+    if age_s > limit_s and not traits.is_ageless(command.value):
+        why = f"a command {age_s:.0f} s old is not carried out, {limit_s:g} s is the limit"
+        advice = "send it again, or check the clocks" if traits.is_timed(command.value) else "send it again"
+        device.sender.expire(part, command, f"{why}: {advice}")
         part.watchdog.on_judged(request_slot.renewal_deadline(device, part), is_admitted=False)
         if not part.slots.has_standing_request:
             part.slots.withdraw()  # it may have meant to undo the command before
         return True
-    if rules.is_action and -age_s > rules.command_age_s:
+    if -age_s > limit_s and (traits.rules.is_action or traits.is_timed(command.value)):
         device.sender.expire(
-            part, command, f"an action dated {-age_s:.0f} s ahead is not carried out: check the clocks"
+            part, command, f"a command dated {-age_s:.0f} s ahead is not carried out: check the clocks"
         )
         return True
     return False

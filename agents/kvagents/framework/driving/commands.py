@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from kvnode.data.lateness import delay_of
 from kvnode.model.holds import Decision, Mark
 from kvnode.model.outcomes import Last, unmarked
 
@@ -37,6 +38,10 @@ class Command:
         """True if a rule has written it."""
         return self.author.startswith("rules/")
 
+    def age_s(self, wall: datetime) -> float:
+        """Return the time since the command was given, which includes its wait for a node."""
+        return (wall - self.written).total_seconds() + delay_of(self.author)
+
     def is_in_step_with(self, other: Command) -> bool:
         """Return True if one author has given both commands together."""
         return unmarked(self.author) == unmarked(other.author) and abs(self.written - other.written) <= ONE_STEP
@@ -50,6 +55,13 @@ class Record:
     dot: str = ""
     last: Last | None = None
     decision: Decision | None = None
+
+    def spent(self) -> Record:
+        """Return the record of an output that is removed. Its command is over, but a successor gets a rule's wish."""
+        last = self.last
+        if last is not None and last.result.is_retried:
+            return Record(self.time, last.dot)
+        return Record(self.time, self.dot, None if last is None or last.result.is_carried_out else last)
 
     def has_executed(self, command: Command) -> bool:
         """Return True if it names this command. Records of release 0.2 have only the time."""

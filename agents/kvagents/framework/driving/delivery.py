@@ -175,7 +175,8 @@ class Sender:
             part.note_executed(delivery.command)
         if part.traits.rules.is_action:
             part.delivery = None
-        return Write(values, delivery.cause is Cause.FAIL_SAFE, is_recorded_first)
+        send_by = delivery.expires if part.traits.is_timed(delivery.value) else math.inf
+        return Write(values, delivery.cause is Cause.FAIL_SAFE, is_recorded_first, send_by)
 
     # -- answers ---------------------------------------------------------------------------------------------------
 
@@ -270,10 +271,9 @@ class Sender:
         known = part.result(delivery.command)
         is_untried = known is None or (known is ON_ITS_WAY and not delivery.attempts)
         if is_untried or verdicts.would_vanish(part, delivery, known):
-            age_s = part.traits.rules.command_age_s
-            self.expire(
-                part, delivery.command, f"the command could not be carried out within {age_s:g} s: send it again"
-            )
+            command = delivery.command
+            age_s = part.traits.rules.command_age_s if command is None else part.traits.age_limit_s(command)
+            self.expire(part, command, f"the command could not be carried out within {age_s:g} s: send it again")
         elif known == UNANSWERED:
             part.answer(delivery.command, replace(known, outcome=Outcome.FAILED))
             self._errors.report_failure(part, delivery, known)

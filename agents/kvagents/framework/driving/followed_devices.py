@@ -21,14 +21,17 @@ from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.about import About
 from kvnode.model.device_model.doors import DOOR, RELAY_KINDS
+from kvnode.model.device_model.entrances import is_opener
 from kvnode.model.device_model.finding import devices_among
 from kvnode.model.device_model.model import Device, Devices, DoorWiring
+from kvnode.model.device_model.types import surely_lets_in
 from kvnode.model.points import Points
 from kvnode.model.sources import Source
 
 MAX_NEIGHBOURS: Final = 16
 """Hardware with more outputs is a board of channels, each of which is described on its own."""
 _NO_ABOUT: Final = About()
+_OF_ENTRANCES: Final = (*MAY_OPEN, *RELAY_KINDS, "move")
 
 
 class GroupWiring(NamedTuple):
@@ -53,6 +56,7 @@ class Description(NamedTuple):
     opens_a_way: bool = False
     is_in_door: bool = False
     wiring: DoorWiring | GroupWiring | None = None
+    is_opener: bool = False
 
 
 class _Known(NamedTuple):
@@ -139,14 +143,16 @@ class FollowedDevices:
         if known is None:
             return Description()
         if known.source.relay is not None:
-            return Description(opens_a_way=True)
-        kind = self._points.point(known.point).kind_name
-        device = self._device_of(entry, kind) if kind in (*MAY_OPEN, *RELAY_KINDS) else None
+            return Description(opens_a_way=True, is_opener=True)
+        point = self._points.point(known.point)
+        kind = point.kind_name
+        device = self._device_of(entry, kind) if kind in _OF_ENTRANCES or surely_lets_in([point]) else None
         if device is None:
             return Description(wiring=self._group_wiring(entry, kind))
         is_relay = device.wiring is not None and device.wiring.relay == known.point
         wiring = device.wiring if is_relay else self._group_wiring(entry, kind)
-        return Description(opens_a_way(device, known.point), device.type.name == DOOR, wiring)
+        is_in_door = device.type.name == DOOR
+        return Description(opens_a_way(device, known.point), is_in_door, wiring, is_opener(device, known.point))
 
     def _device_of(self, entry: Path, kind: str | None) -> Device | None:
         known = self._outputs[entry]

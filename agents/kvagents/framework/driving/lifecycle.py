@@ -92,9 +92,10 @@ def _link_parts(device: DeviceState) -> None:
     device.safety.enforce()
 
 
-def describe(_: DeviceState, part: PartState, *, opens_a_way: bool) -> None:
-    """Note that a part has turned out to move a door, or not to."""
-    part.traits = replace(part.traits, profile=replace(part.traits.profile, opens_a_way=opens_a_way))
+def describe(_: DeviceState, part: PartState, *, opens_a_way: bool, is_opener: bool = False) -> None:
+    """Note that a part has turned out to move a door or to let someone in, or not to."""
+    profile = replace(part.traits.profile, opens_a_way=opens_a_way, is_opener=is_opener)
+    part.traits = replace(part.traits, profile=profile)
 
 
 def caught_up(device: DeviceState, part: PartState) -> None:

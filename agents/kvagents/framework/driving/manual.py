@@ -112,7 +112,6 @@ def count_hold(device: DeviceState) -> None:
 def reinstate_hold(device: DeviceState, part: PartState) -> None:
     """Put the hand hold back in its slot, as after a start or after a command that has failed."""
     value = part.slots.last_value.value
-    profile = part.traits.profile
     is_commanded = any(other.delivery and other.delivery.cause is Cause.COMMAND for other in part.others)
     has_the_hold = device.choices.current.via == part.traits.src
     if not has_the_hold or value is None:
@@ -121,7 +120,7 @@ def reinstate_hold(device: DeviceState, part: PartState) -> None:
         return
     is_lost = part.reports.value is not None and not part.has(value)
     request_slot.fill_standing(
-        device, part, Target(value, Cause.HAND_HOLD, is_due=is_lost and not profile.needs_cause(value))
+        device, part, Target(value, Cause.HAND_HOLD, is_due=is_lost and not part.traits.is_timed(value))
     )
 
 
@@ -140,7 +139,7 @@ def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_
     device.choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
     part.note_executed(command)
     wishes.judge(device)
-    if part.traits.profile.needs_cause(command.value):
+    if part.traits.is_timed(command.value):
         if part.result(command) is None:
             device.sender.expire(part, command, "it is held where it is, because it was too late to move it")
         return
@@ -153,6 +152,6 @@ def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_
 
 def _make_hold(part: PartState, delivery: Delivery) -> None:
     """Turn the delivery of a person's command into a hand hold's. Only a door's delivery then still expires."""
-    delivery.become_hand_hold(is_ageless=not part.traits.profile.needs_cause(delivery.value))
+    delivery.become_hand_hold(is_ageless=not part.traits.is_timed(delivery.value))
     part.slots.hold(delivery.target, is_delivering=part.delivery is not None)
     part.watchdog.stop_timer()

@@ -1,7 +1,8 @@
 """The outputs of one agent: their devices' state machines, and their records below ``@.commands.KIND.NAME``.
 
 This state survives a binding's restart after a lost connection or a changed attribute. The records survive the agent,
-so that no command is carried out twice, and none that was given meanwhile is overlooked.
+so that no command is carried out twice, and none that was given meanwhile is overlooked. So the record of a disabled
+output stays whole, and that of a removed one names its last command if that is still in the tree.
 """
 
 from __future__ import annotations
@@ -35,8 +36,8 @@ from kvnode.client import ABSENT, Client, KvError, NotFound, Refused, Sibling
 from kvnode.core.path import Path
 from kvnode.model.device_model.doors import POSITION
 from kvnode.model.device_model.model import DoorWiring
-from kvnode.model.holds import MANUAL, Decision
-from kvnode.model.outcomes import COMMANDS, Last
+from kvnode.model.holds import MANUAL, Decision, Intent, Mark
+from kvnode.model.outcomes import COMMANDS, Last, Outcome, Result
 
 AGAIN_S: Final = 1.0
 
@@ -94,6 +95,8 @@ class Outputs:
         self.may_lack_records: Final = may_lack_records
         self._forgotten: Final[set[Path]] = set()
         """The command paths whose records this run has deleted."""
+        self._removed: Final[set[Path]] = set()
+        """The command paths of removed outputs whose records only name the last command."""
         self._machines: Final[dict[tuple[str, Path], DeviceMachine]] = {}
         """By the path of the device, and by command path."""
         self._driven: Final[dict[Path, tuple[Path, Path, DeviceMachine]]] = {}
@@ -110,7 +113,7 @@ class Outputs:
         self.cached: Final[set[Path]] = set()
         """The outputs whose last reading did not come from the device itself."""
         self.moving_doors: Final[set[Path]] = set()
-        """The outputs whose present write moves a door. No queue on its way may keep it."""
+        """The outputs whose present write moves or unlocks a door. No queue on its way may keep it."""
         self.derived: Final[dict[Path, Any]] = {}
         """The readings of groups that follow from their members. They are shown in place of those from the bus."""
         self.doors: Final[dict[Path, DoorWiring | None]] = {}
@@ -205,6 +208,16 @@ class Outputs:
         record = self._records.get(src, Record())
         return dot == record.dot or (record.last is not None and dot == record.last.dot)
 
+    async def refuse_present(self, src: Path, why: str) -> None:
+        """Refuse the command that is now at `src`, unless it is over. Wishes and leases still stand."""
+        with suppress(KvError):  # its age then decides
+            command = await self._kv.get(src)
+            is_standing = command.lease is not None or Mark.of(command.author).intent is Intent.WISH
+            record = self._records.get(src, Record())
+            is_retried = record.last is not None and record.last.result.is_retried
+            if not is_standing and (is_retried or not self.has_handled(src, str(command.dot))):
+                self.save(src, replace(record, last=Last(str(command.dot), Result(Outcome.OVERRULED, why))))
+
     def note_address(self, output: Output) -> bool:
         """Record the address at which an output starts. Return True if it had another one."""
         before = self.addresses.value(output.src)
@@ -283,6 +296,7 @@ class Outputs:
         self._machines["src", output.src] = machine
         self._machines.setdefault(("device", device), machine)
         self._driven[output.path] = output.src, device, machine
+        self._removed.discard(output.src)
         return machine
 
     def names(self, output: Output) -> tuple[Path | None, ...]:
@@ -293,17 +307,20 @@ class Outputs:
         return output.path, output.src, output.state if input is None else input.dest, partner
 
     def let_go(self, output: Output) -> None:
-        """Forget who decides about an output, and its record."""
+        """Forget who decides about an output."""
         if output.path in self._driven:
             self._forget([output.path])
+        self._removed.discard(output.src)
 
-    def keep_below(self, bindings: Iterable[Path]) -> None:
-        """Forget outputs that are not configured below any of these paths."""
+    def keep_below(self, bindings: Iterable[Path], disabled: Container[Path | None] = ()) -> None:
+        """Forget outputs that are not configured below any of these paths. `disabled` has command paths."""
         tops = set(bindings)
         for kept in (self.inputs, self.readings, self.absent):
             for entry in [entry for entry in kept if not is_below_any(entry, tops)]:
                 del kept[entry]
-        self._forget([entry for entry in self._driven if not is_below_any(entry, tops)])
+        self._forget([entry for entry in self._driven if not is_below_any(entry, tops)], disabled)
+        if self._removed:
+            self._tasks.start_soon(self._delete_needless_records)
 
     def remove(self, entry: Path) -> None:
         """Forget an output that has ended while its binding goes on."""
@@ -311,7 +328,7 @@ class Outputs:
             kept.pop(entry, None)
         self._forget(self._driven.keys() & {entry})
 
-    def _forget(self, entries: Iterable[Path]) -> None:
+    def _forget(self, entries: Iterable[Path], disabled: Container[Path | None] = ()) -> None:
         removed = {entry: self._driven.pop(entry) for entry in entries}
         in_use = {key for src, device, _ in self._driven.values() for key in (("src", src), ("device", device))}
         for entry, (src, device, machine) in removed.items():
@@ -319,10 +336,28 @@ class Outputs:
             self.last_commands.forget(entry)
             for key in {("src", src), ("device", device)} - in_use:
                 self._machines.pop(key, None)
-            if ("src", src) not in in_use and self._records.pop(src, None) is not None:
-                self._forgotten.add(src)
-                self.addresses.forget(src)
-                self._writer.tell(*self.entry(src))
+            if ("src", src) not in in_use and src not in disabled:
+                self.note_removed(src)
+
+    def note_removed(self, src: Path) -> None:
+        """Keep only as much of a record as stops a later output from taking the old command."""
+        if src in self._records:
+            self._removed.add(src)
+            self.addresses.forget(src)
+            self.save(src, self._records[src].spent())
+
+    async def _delete_needless_records(self) -> None:
+        for src in list(self._removed):
+            try:
+                await self._kv.get(src)
+            except NotFound:
+                if src in self._removed:
+                    self._removed.remove(src)
+                    del self._records[src]
+                    self._forgotten.add(src)
+                    self._writer.tell(*self.entry(src))
+            except KvError:
+                pass  # the next plan tries again
 
     def turns(self, path: Path) -> DeviceTurns:
         """Return the device turns published at this path."""

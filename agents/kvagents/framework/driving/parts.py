@@ -28,6 +28,7 @@ from kvagents.framework.planning.profiles import Profile
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 from kvnode.model.causes import Attribution
+from kvnode.model.device_model.entrances import OPENING_S, is_awaited
 from kvnode.model.holds import MID_RUN, Decision
 from kvnode.model.outcomes import Last, Outcome, Result
 
@@ -65,7 +66,17 @@ class Traits:
         """Return True if a command with this value never gets too old."""
         rules = self.rules
         is_due_anyway = rules.renew_within_s is not None and value == rules.fail_safe
-        return (rules.restore or is_due_anyway) and not self.profile.needs_cause(value)
+        return (rules.restore or is_due_anyway) and not self.is_timed(value)
+
+    def is_timed(self, value: Any) -> bool:
+        """Return True if this value must not be sent late, because it moves a door or lets someone in."""
+        return self.profile.needs_cause(value) or self.profile.lets_in(value)
+
+    def age_limit_s(self, command: Command) -> float:
+        """Return for how long after it was given a command may be sent."""
+        if is_awaited(command.author) and self.profile.lets_in(command.value):
+            return min(self.rules.command_age_s, OPENING_S)
+        return self.rules.command_age_s
 
     @property
     def is_restored(self) -> bool:
@@ -344,6 +355,8 @@ class Write(NamedTuple):
     is_fail_safe: bool
     is_recorded_first: bool = False
     """True if the record must be on disk before, so that no crash can repeat the write."""
+    send_by: float = math.inf
+    """The time at which the write is given up if the bus has not taken it."""
 
 
 class Ask(NamedTuple):

@@ -204,8 +204,8 @@ def _is_unsent_door_excused(part: PartState, delivery: Delivery, now: float) -> 
 
 def fails_for_good(part: PartState, delivery: Delivery) -> bool:
     """Return True if a failure is final. A lock or a door must not open later, after the person has left."""
-    profile = part.traits.profile
-    return delivery.cause is Cause.COMMAND and (profile.kind == "lock" or profile.moves_once(delivery.value))
+    traits = part.traits
+    return delivery.cause is Cause.COMMAND and (traits.profile.kind == "lock" or traits.is_timed(delivery.value))
 
 
 def would_vanish(part: PartState, delivery: Delivery, known: Result | None) -> bool:

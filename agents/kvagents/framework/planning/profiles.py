@@ -12,6 +12,7 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.planning.spellings import as_colour, spelled_like
 from kvnode.core.path import Path
+from kvnode.model.device_model.entrances import opens
 from kvnode.model.device_model.functions import coupled_type
 from kvnode.model.device_model.model import Device
 from kvnode.model.device_model.roles import PartRole
@@ -33,6 +34,7 @@ ASLEEP_S: Final = 3600.0
 MAY_OPEN: Final = ("cover", "switch", None)
 """The kinds of outputs that may move a door. A lock has a profile of its own."""
 
+_PRESSED: Final = ("button", "move")
 _DIMMERS: Final = ("brightness", "speed")
 _TOLERANCES: Final = {"brightness": 1, "speed": 1, "percent": 1, "cover": 2, "colour": 5}
 _NEAR_FOR_DOORS: Final = 5
@@ -69,7 +71,7 @@ class Profile:
 
     An outcome waits `answer_s` for a report, and the value is sent again after `timeout_s`. Without a timeout,
     reports do not confirm commands. If it `sends_once`, a command that has gone out is not sent again. A part
-    that `opens_a_way` moves a door or a gate, or is the relay of one.
+    that `opens_a_way` moves a door or a gate, or is the relay of one. One that `is_opener` can let someone in.
     """
 
     name: str = MAIN
@@ -80,6 +82,7 @@ class Profile:
     sends_once: bool = False
     opens_a_way: bool = False
     unit: str | None = None
+    is_opener: bool = False
 
     @property
     def is_temperature(self) -> bool:
@@ -102,7 +105,19 @@ class Profile:
 
     def needs_cause(self, value: Any) -> bool:
         """Return True if this value moves a door or unlocks one. It follows a command or an edge at once, or never."""
-        return self.moves_once(value) or (self.kind == "lock" and value is not True)
+        is_opening_press = self.kind in _PRESSED and self.lets_in(value)
+        return self.moves_once(value) or (self.kind == "lock" and value is not True) or is_opening_press
+
+    @property
+    def has_door(self) -> bool:
+        """True if some value :meth:`needs_cause`."""
+        return self.opens_a_way or self.kind == "lock" or (self.is_opener and self.kind in _PRESSED)
+
+    def lets_in(self, value: Any) -> bool:
+        """Return True if this value may unlock, open or disarm an entrance."""
+        if self.kind in (None, "button") and not value:
+            return False  # it releases a relay or a button
+        return self.is_opener and opens(self.kind, value)
 
     def is_near(self, wanted: float, found: float) -> bool:
         """Return True if a motor that stops at `found` has not been stopped."""

@@ -11,7 +11,8 @@ import anyio
 from kvagents.framework.driving.last_commands import warn_undelivered
 from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity
-from kvnode.client.points import load_points_below, outcomes, visible
+from kvnode.client.outcomes import outcomes
+from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
 from kvnode.model.outcomes import Outcome
 

@@ -125,6 +125,15 @@ def dormant_holds(found: Survey, held: Mapping[str, Rules]) -> Iterator[Use]:
                     yield Use(root, WRITES, rule.pattern)
 
 
+def dormant_points(found: Survey, held: Mapping[str, Rules]) -> Iterator[Use]:
+    """Yield the `held` rights on disabled points. Their agents need them to withdraw a point that is then deleted."""
+    rights = {user: rights_from(rules) for user, rules in held.items()} if found.disabled else {}
+    for point, source in found.disabled.items():
+        own = rights.get(user_of(source.config))
+        if own is not None and own.may(point, WRITE):
+            yield Use(source.config, WRITES, point)
+
+
 def orphaned(paths: Iterable[Path], held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> list[Path]:
     """Return the paths that an agent may write with the `held` rights, and none with the `wanted` ones."""
     before, after = (rights_from([row for rules in all_.values() for row in rules]) for all_ in (held, wanted))

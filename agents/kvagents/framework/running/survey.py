@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.attributes import Input, as_path
 from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.disabled import disabled_points
 from kvagents.framework.planning.hints import MOST_HINTS, path_hint
 from kvagents.framework.planning.presses import SET
 from kvagents.framework.planning.use import ADOPTS, READS, WRITES, Tie, Use, uses_of
@@ -46,6 +48,20 @@ class Survey:
     uses: list[Use] = field(default_factory=list)
     awaiting: set[Path] = field(default_factory=set)
     """The paths of the rooms that have a device whose points are not known yet, such as ``home.hall``."""
+
+    @cached_property
+    def disabled(self) -> dict[Path, Source]:
+        """The points that their agents keep declared, although their entries are disabled."""
+        disabled: dict[Path, Source] = {}
+        for root, entries in self.configs.items():
+            config = Config(root, entries)
+            off = [path for path in config if config.own(path).get("enabled") is False]
+            if off and not self.kinds[root].reads:
+                enabled = config.with_entries({path: {**config.own(path), "enabled": True} for path in off})
+                bindings = planned(self.kinds[root], enabled).points.values()
+                unplanned = {path: one for own in bindings for path, one in own.items() if path not in self.points}
+                disabled |= {path: unplanned[path] for path in disabled_points(config, unplanned, self.points.values())}
+        return disabled
 
     def ties(self, root: Path) -> set[Tie]:
         """Return the ties of an agent's kind and of its bindings."""

@@ -25,13 +25,14 @@ from kvagents.framework.running.agent import ROOT, Agent
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.reads import value_at, values_below
-from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
+from kvnode.client import Change, Client, Del, Outcome, Put, Quality, Refused, Result, Uptodate, Verdict, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
 from kvnode.data.subtrees import SOURCES
 from kvnode.model.holds import SafetyHold
 from kvnode.model.hosts import CLAIMS
 from kvnode.model.outcomes import COMMANDS, Last, unmarked
+from kvnode.model.quality import DISABLED
 from kvnode.model.sources import STATUS, Source, source_of
 from kvnode.model.trial import HELD_BACK, TRIAL, HandOver
 
@@ -434,6 +435,35 @@ async def is_commanded_by_the_path_of_its_point(bench: OutputBench) -> None:
         assert (await kv.point(point)).verdict.is_fresh
 
 
+async def sends_nothing_old_when_it_is_configured_again(bench: OutputBench) -> None:
+    """An output that is disabled refuses commands. When it is back, or added again, its last command stays done."""
+    bench.start_node()
+    src, root = Path.parse(bench.output["src"]), _below(ROOT, bench)
+    async with _running(bench, **bench.output), _client(bench) as kv:
+        point = await _commanded_point(bench, kv)
+        entries = await values_below(kv, root)
+        assert (await kv.command(point, bench.commands[0], timeout=_patience_s(bench))).is_carried_out
+        dot = str((await kv.get(src)).dot)
+        await _until(bench, kv, _below(COMMANDS, bench) / src, lambda record: record and record.get("dot") == dot)
+
+        await kv.set(root, entries[root] | {"enabled": False})
+        await _quality(bench, kv, Quality.MISSING, path=point)
+        await _until(bench, kv, _below(STATUS, bench), lambda status: DISABLED in str(status["down"]))
+        try:
+            result = await kv.command(point, bench.commands[1])
+        except Refused as refusal:
+            result = Result(Outcome.FAILED, refusal.message)
+        assert _agent(bench) in result.message, result
+
+        await kv.batch([Del(path) for path in entries])
+        await _until(bench, kv, source_of(point), lambda source: Source.from_value(source) is None)
+        await kv.batch([Put(path, entry) for path, entry in entries.items()])
+        await _commanded_point(bench, kv)
+        assert (await kv.get(_below(COMMANDS, bench) / src)).value["dot"] == dot, "it would be carried out again"
+        assert str((await kv.get(src)).dot) == dot
+        assert (await kv.command(point, bench.commands[1], timeout=_patience_s(bench))).is_carried_out
+
+
 async def switches_nothing_in_a_trial(bench: OutputBench) -> None:
     """No write reaches the device at the start, across a takeover or at the stop. After the hand-over, one does."""
     bench.start_node()
@@ -483,6 +513,7 @@ OUTPUT_CONTRACT: Final[tuple[Check, ...]] = (
     carries_out_a_command_given_while_it_restarts,
     declares_an_output_before_it_reaches_the_device,
     is_commanded_by_the_path_of_its_point,
+    sends_nothing_old_when_it_is_configured_again,
     switches_nothing_in_a_trial,
 )
 """Further checks for kinds with outputs. They take an :class:`OutputBench`."""

@@ -4,6 +4,8 @@ Most points come from the plan, and are withdrawn when a later plan lacks them. 
 binding. When that binding starts anew, it has to declare them again by the time it works. The points of a
 door stay for as long as its relay does, or until :meth:`Declarations.withdraw_door`.
 
+The points of a disabled entry stay as they are in the tree, and only the agent's status says that they are disabled.
+
 An input that gives commands to another point has no point of its own, whatever the plan says.
 """
 
@@ -13,6 +15,8 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Set
 from dataclasses import replace
 from typing import Final
 
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.disabled import disabled_points
 from kvnode.core.path import Path
 from kvnode.model.dependents import PointsByEntry
 from kvnode.model.sources import Source
@@ -29,6 +33,8 @@ class Declarations:
     def __init__(self) -> None:
         self.sources: Final[dict[Path, Source]] = {}
         self._plan: Mapping[Path, Mapping[Path, Source]] = {}
+        self._config: Container[Path] = ()
+        """The entries of the last plan. Not every point has one of its own."""
         self._planned: set[Path] = set()
         self._discovered: Final[set[Path]] = set()
         self._unconfirmed: Final[set[Path]] = set()
@@ -40,6 +46,8 @@ class Declarations:
         """The new points that take commands, until the tree has their declarations."""
         self.commanded: Set[Path] = frozenset()
         """The command paths to which the agent's inputs write. None of them is in `sources`."""
+        self.disabled: set[Path] = set()
+        """Invariant: they are in `sources`, and not in the plan."""
         self.revision = 0
         """Counts the changes of `sources`."""
 
@@ -63,8 +71,8 @@ class Declarations:
             if source.relay is not None:
                 self._of_doors.add(path)
 
-    def plan(self, bindings: Mapping[Path, Mapping[Path, Source]], broken: Container[Path]) -> None:
-        """Set the points of all bindings, and withdraw the others.
+    def plan(self, bindings: Mapping[Path, Mapping[Path, Source]], broken: Container[Path], config: Config) -> None:
+        """Set the points of all bindings, and withdraw the others unless the `config` only disables them.
 
         Points configured at or below a `broken` entry stay, so that a typo does not make them vanish.
         """
@@ -72,13 +80,20 @@ class Declarations:
         self._planned = {path for sources in bindings.values() for path in sources}
         self._discovered.difference_update(self._planned)
         self._unconfirmed.difference_update(self._planned)
-        configs = {source.config for sources in bindings.values() for source in sources.values()}
-        for path in self.sources.keys() - self._planned:
-            config = self.sources[path].config
-            may_return = path in self._discovered and config not in configs and is_below_any(config, bindings)
-            if may_return:
+        planned = [source for sources in bindings.values() for source in sources.values()]
+        entries = {source.config for source in planned}
+        unplanned = {path: self.sources[path] for path in self.sources.keys() - self._planned}
+        were_disabled = self.disabled
+        kept = {path: one for path, one in unplanned.items() if one.config in config or one.config not in self._config}
+        self.disabled = disabled_points(config, kept, planned)
+        self._config = config
+        self._changed |= dict.fromkeys(were_disabled - self.disabled)  # another agent may have had them meanwhile
+        for path, source in unplanned.items():
+            entry = source.config
+            may_return = path in self._discovered and entry not in entries and is_below_any(entry, bindings)
+            if may_return and path not in self.disabled:
                 continue
-            if is_below_any(config, broken):
+            if path in self.disabled or is_below_any(entry, broken):
                 self._unconfirmed.discard(path)
             else:
                 self._withdraw(path)
@@ -123,7 +138,7 @@ class Declarations:
 
     def doubt(self, binding: Path) -> None:
         """Expect the points that were discovered below a binding to be declared again."""
-        self._unconfirmed.update(self._discovered.intersection(self._by_entry.below(binding)))
+        self._unconfirmed.update(self._discovered.intersection(self._by_entry.below(binding)) - self.disabled)
 
     def settle(self, entry: Path) -> None:
         """Withdraw the points at and below a working entry that were not declared again."""
@@ -188,6 +203,7 @@ class Declarations:
 
     def _withdraw(self, path: Path) -> None:
         self._set(path, None)
+        self.disabled -= {path}
         for paths in (self._discovered, self._unconfirmed, self._refused, self._of_doors):
             paths.discard(path)
         self._changed[path] = None

@@ -29,7 +29,7 @@ from kvagents.framework.tree.pace import News, Pace
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, loop_time
 from kvnode.data.errors import ErrorBook, ErrorRecord, Severity
-from kvnode.model.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, down_of, is_loss
+from kvnode.model.quality import AWAITED, CARRIED_OVER, DISABLED, NOT_AVAILABLE, AgentStatus, Verdict, down_of, is_loss
 from kvnode.model.sources import Quality, Source
 
 log = logging.getLogger(__name__)
@@ -63,6 +63,7 @@ class Report(Watcher):
         self._failed_in_attempt: Final[set[Path]] = set()
         """The entries that their binding has found faulty or unavailable since its last start."""
         self.points: Final = Declarations()
+        self._earlier_status: AgentStatus | None = None
         self._unavailable: Final[dict[Path, Verdict]] = {}
         self._outages: Final = Outages()
         self._empty: Final = EmptyPoints()
@@ -436,11 +437,23 @@ class Report(Watcher):
                 del by_entry[path]
                 self._failed_in_attempt.discard(path)
 
-    def declare(self, bindings: Mapping[Path, Mapping[Path, Source]]) -> None:
+    def declare(self, bindings: Mapping[Path, Mapping[Path, Source]], config: Config) -> None:
         """Set the planned points of all bindings. Call :meth:`tell_problems` first."""
         broken = {path for path, problem in self._problems.items() if problem.code != "not_configured"}
-        self.points.plan(bindings, broken)
+        self.points.plan(bindings, broken, config)
+        disabled = {self.points.sources[path].config for path in self.points.disabled}
+        for entry in [entry for entry, topics in self._doubts.items() if DISABLED in topics and entry not in disabled]:
+            self.trust(entry, topic=DISABLED)
+        for entry in disabled:
+            self.doubt(entry, Quality.MISSING, f"{DISABLED} {self.book.subsystem}", topic=DISABLED)
         self._pace.note(News.URGENT)
+
+    def take_disabled(self) -> list[Source]:
+        """Return the points that the last plan has left disabled; before the first plan, those of the earlier run."""
+        earlier, self._earlier_status = self._earlier_status, None
+        if earlier is not None:
+            return list(filter(earlier.disables, self.points.sources.values()))
+        return [self.points.sources[path] for path in self.points.disabled]
 
     def command(self, paths: set[Path]) -> set[Path]:
         """Set the command paths to which inputs write, and return the paths that have ceased to be such."""

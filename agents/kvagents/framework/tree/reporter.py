@@ -36,7 +36,7 @@ from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import acknowledgement_of
 from kvnode.data.subtrees import SOURCES
 from kvnode.model.hosts import CLAIMS, run_of
-from kvnode.model.quality import CARRIED_OVER, Verdict, covering, down_value
+from kvnode.model.quality import CARRIED_OVER, AgentStatus, Verdict, covering, down_value
 from kvnode.model.sources import STATUS, Computed, Quality, state_of
 
 log = logging.getLogger(__name__)
@@ -104,6 +104,7 @@ class Reporter(Report):
         state = None if status is None else state_of(status.value, self._wall())
         if status is not None and isinstance(status.value, dict):  # nodes judge scenes by these until there is a plan
             self.tell_facts({"effects": status.value.get("effects")})
+        self._earlier_status = None if status is None else AgentStatus.from_value(status.value)
         self.last_seen = None if status is None else status.time
         self.last_seen_running = self.last_seen if state != "stopped" else None
         if state == "lost":

@@ -8,7 +8,8 @@ from typing import Final
 from kvagents.framework.errors import Failed
 from kvagents.framework.tree.point_index import PointIndex
 from kvnode.client import Client, Result, Written
-from kvnode.client.points import command_path, load_commanded, outcomes
+from kvnode.client.outcomes import outcomes
+from kvnode.client.points import command_path, load_commanded
 from kvnode.core.path import Path
 from kvnode.model.points import Points
 from kvnode.model.sources import Source
@@ -63,4 +64,4 @@ class Targets:
         for path in sent:
             self._answers.copy_point(path, self._index.points)
         dots = {path: written.dot for path, written in sent.items()}
-        return await outcomes(self._kv, self._answers, dots, wait_s)
+        return await outcomes(self._kv, self._answers, dots, wait_s, outlasts_openings=False)

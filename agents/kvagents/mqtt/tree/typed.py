@@ -25,7 +25,7 @@ from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.building.access.child_guard import RULE_STATES
 from kvnode.client import Change, Del, Put, Refused
-from kvnode.client.points import group_writes
+from kvnode.client.points import disabled_refusal, group_writes
 from kvnode.core.path import Path
 from kvnode.data.subtrees import SOURCES
 from kvnode.data.text.scalars import plain_scalar
@@ -146,6 +146,8 @@ class TypedValues:
         source = self._points.sources.get(point)
         if source is None or source.set is None:
             return [Put(point, self.value(point, payload))]
+        if self._points.is_disabled(point):
+            raise ValueError(disabled_refusal(point, source).message)
         return [Put(source.set, as_written(self._points.point(point), self._parsed(point, payload)))]
 
     def is_command(self, path: Path, writes: Sequence[Put | Del]) -> bool:

@@ -65,6 +65,8 @@ class Trigger(NamedTuple):
     """The time since the slot of a week has begun, or for which a takeover may have hidden the change."""
     is_event: bool = False
     change: SeenChange | None = None
+    is_found: bool = False
+    """True for the first value of a path, of which nobody knows since when it has been so."""
 
 
 class GestureStart(NamedTuple):

@@ -24,6 +24,7 @@ from kvnode.model.applied import RECORD, hashes_in, provided_in
 from kvnode.model.channels import CHANNELS
 from kvnode.model.device_model import Device
 from kvnode.model.device_model.doors import DOOR, TRIGGER
+from kvnode.model.device_model.entrances import is_opener
 from kvnode.model.device_model.finding import DeviceFinder, described_paths
 from kvnode.model.device_model.functions import FUNCTIONS
 from kvnode.model.device_model.lookup import shown_part
@@ -132,8 +133,9 @@ class Catalogue:
         if point.kind_name is None and name in _LAMP_PARTS:
             return point.path.parent, Profile(name)
         device, name = place_of(point.path, point.kind_name, point.source.device if point.source else None)
-        is_way_in = opens_a_way(self._finder.owner(point.path), point.path)
-        return device, Profile(name, point.kind_name, opens_a_way=is_way_in)
+        owner = self._finder.owner(point.path)
+        is_way_in = opens_a_way(owner, point.path)
+        return device, Profile(name, point.kind_name, opens_a_way=is_way_in, is_opener=is_opener(owner, point.path))
 
     def lamp(self, level: Path) -> Lamp:
         """Return the lamp that has this brightness."""

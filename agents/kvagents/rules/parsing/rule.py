@@ -414,7 +414,7 @@ class Rule:
     @cached_property
     def moves_doors(self) -> bool:
         """True if it sets a door, a gate or a lock."""
-        return any(write.profile.opens_a_way or write.profile.kind == "lock" for write in self.writes)
+        return any(write.profile.has_door for write in self.writes)
 
     @cached_property
     def waits_for_time_server(self) -> bool:

@@ -3,7 +3,7 @@
 import { live } from "./live.js";
 import { t } from "./words.js";
 
-/** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, message?: string, time?: string}} ProblemBody */
+/** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, retried?: boolean, message?: string, time?: string}} ProblemBody */
 /** @typedef {{method?: string, body?: any, exact?: boolean, query?: Record<string, string | number | boolean | undefined>, headers?: Record<string, string>}} Options */
 
 /** The server refuses an older write. From then on, a request is given up if the connection has been lost. */

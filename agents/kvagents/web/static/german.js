@@ -8,6 +8,8 @@ export const GERMAN_REASONS = {
   "the agent {agent} is starting": "der Agent {agent} startet", "the agent {agent} no longer provides it": "der Agent {agent} liefert den Wert nicht mehr",
   "the status of the agent {agent} cannot be read": "der Status des Agenten {agent} ist nicht lesbar", "the agent {agent} has errors that cannot be read": "der Agent {agent} hat Fehler, die nicht lesbar sind",
   "the agent {agent} is too old to report outcomes": "der Agent {agent} ist zu alt, um Ergebnisse zu melden", "the agent {agent} has not answered yet": "der Agent {agent} hat noch nicht geantwortet",
+  "it is disabled in the agent {agent}": "im Agenten {agent} deaktiviert", "nothing was switched: {path} is disabled in the agent {agent}": "Nichts wurde geschaltet: {path} ist im Agenten {agent} deaktiviert",
+  "the agent {agent} has not answered in time; nothing will be sent any more": "der Agent {agent} hat nicht rechtzeitig geantwortet; es wird nichts mehr gesendet",
   // Rights
   "Rights": "Rechte", "Key": "Schlüssel", "Other ways in": "Weitere Zugänge", "{name}, last used {day}": "{name}, zuletzt benutzt am {day}",
   "Sees {paths}": "Sieht {paths}", "Changes {paths}": "Ändert {paths}", "Acts as {paths}": "Handelt als {paths}", "{paths}, except {others}": "{paths}, außer {others}",
@@ -157,6 +159,7 @@ export const GERMAN = {
   "up to date": "aktuell", "out of date": "veraltet", "the device reports a fault": "das Gerät meldet eine Störung", "no contact with the device": "kein Kontakt zum Gerät", "not confirmed": "nicht bestätigt",
   "waiting for the device": "wartet auf das Gerät", "Last command": "Letzter Befehl",
   "{name}: held devices were left out.": "{name}: Festgehaltene Geräte wurden ausgelassen.",
+  "still trying": "wird weiter versucht", "No connection. Nothing was switched.": "Keine Verbindung. Nichts wurde geschaltet.",
   "done": "ausgeführt", "sent": "gesendet", "adjusted": "angepasst", "failed": "fehlgeschlagen", "expired": "abgelaufen", "overruled": "überstimmt", "pending": "ausstehend",
   "You may not change this value": "Keine Berechtigung, diesen Wert zu ändern", "You may not read this path": "Keine Berechtigung, diesen Pfad zu lesen", "No value here": "Hier gibt es keinen Wert", "All values": "Alle Werte",
   "Same device": "Am selben Gerät", "Settings and diagnostics": "Einstellungen und Diagnose", "Used by": "Verwendet von", "Rule {name}": "Regel {name}",

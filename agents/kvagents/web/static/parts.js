@@ -228,8 +228,14 @@ function commandInWords(what, value) {
 /** True if a command does something once, and sets no state. @param {About} what */
 const takesActions = (what) => what.source?.accepts === "action" || (what.isGroup && ["button", "move"].includes(what.kindName ?? ""));
 
+/** Without a connection, a request could wait in the network and act when nobody expects it. Returns true if the page has said so. */
+export function refusesTap() {
+  if (live.since) say(t("No connection. Nothing was switched."));
+  return !!live.since;
+}
+
 /**
- * Set a value, either at its own path or at its device's command path. Resolves to false if the user backs out.
+ * Set a value, either at its own path or at its device's command path. Resolves to false if the user backs out, or if the page is offline.
  * @param {string} path
  * @param {About} what
  * @param {any} value
@@ -237,7 +243,7 @@ const takesActions = (what) => what.source?.accepts === "action" || (what.isGrou
 export async function command(path, what, value) {
   const to = what.writes;
   if (to === null) return;
-  if (needsAsking(path, what, value) && !(await askFirst(path, what, value))) return false;
+  if (refusesTap() || (needsAsking(path, what, value) && !(await askFirst(path, what, value))) || refusesTap()) return false;
   if (to === path && !what.isGroup) return setInTurn(path, value);
   const asked = { value, since: live.now() };
   commands.set(path, asked);
@@ -252,7 +258,7 @@ export async function command(path, what, value) {
   setTimeout(() => {
     if (commands.get(path) !== asked) return;
     commands.delete(path);
-    if (result.outcome !== "done" && live.get(path)?.value !== value) say(t("{name} has not responded.", { name: what.name }));
+    if (result.outcome !== "done" && live.get(path)?.value !== value) say(result.outcome === "pending" ? `${what.name}: ${t("still trying")}` : t("{name} has not responded.", { name: what.name }));
     changed();
   }, result.outcome === "done" ? SETTLE_MS : WAIT_MS);
 }
@@ -263,6 +269,9 @@ function sayWhatItTook(what, asked, took) {
   if (value !== withUnit({ path: "", value: asked }, what)) say(t("{name} took {value}.", { name: what.name, value }));
 }
 
+/** A failure is not final while the device's agent tries again. @param {{outcome?: string, retried?: boolean}} result */
+export const outcomeInWords = (result) => (result.retried ? t("still trying") : t(result.outcome ?? ""));
+
 /**
  * Show why a device did not carry out a command. Other errors are thrown again.
  * @param {unknown} error
@@ -270,7 +279,7 @@ function sayWhatItTook(what, asked, took) {
  */
 function notCarriedOut(error, what) {
   if (!(error instanceof ApiError) || error.code !== "not_carried_out") throw error;
-  say(`${what.name}: ${t(error.problem.outcome ?? "")}: ${explained(error.problem.message ?? "")}`);
+  say(`${what.name}: ${outcomeInWords(error.problem)}: ${explained(error.problem.message ?? "")}`);
 }
 
 /** @type {Map<string, Promise<string[] | undefined>>} The dots of our own latest write, until the watch shows it. */

@@ -4,7 +4,7 @@ import { ask, load, place } from "./api.js";
 import { inSentence, spokenNames } from "./devices.js";
 import { kv } from "./kvnode.js";
 import { changed, live } from "./live.js";
-import { attempt, awaited, command as sendCommand, href, icon } from "./parts.js";
+import { attempt, awaited, command as sendCommand, href, icon, refusesTap } from "./parts.js";
 import { shown, split } from "./paths.js";
 import { may, session } from "./session.js";
 import { about, ago, clock, commandPaths, plain, spoken, weekday, when, withUnit } from "./values.js";
@@ -172,7 +172,7 @@ export function holder(path, what, held) {
   if (what.source?.accepts !== "level" || (record && !("choice" in record))) return nothing;
   if (record?.safety) return safetyHold(path, what, record, record.via ? undefined : held);
   const present = awaited(path) ?? live.get(path);
-  const hold = () => attempt(() => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
+  const hold = () => refusesTap() || attempt(() => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
   const release = () => attempt(() => ask(`holds/${place(path)}`, { method: "DELETE" }));
   const isHeld = typeof record?.hold === "number";
   const mayHold = what.writes && session.role !== "child";

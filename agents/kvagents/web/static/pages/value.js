@@ -317,7 +317,7 @@ export default function value(kv) {
           ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
         </p>
         ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reason}</p>`) : nothing}
-        ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
+        ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${parts.outcomeInWords(last)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
       ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part, roomTemperature(device, house?.devices ?? []).text)) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what, story.held)}

@@ -120,6 +120,21 @@ async def test_a_command_is_carried_out_and_read_back():
         assert pump.done == [1, 0]
 
 
+@pytest.mark.parametrize(("queued_s", "done"), [(9, [False]), (11, [])])
+async def test_an_unlock_that_waits_for_its_bus_is_discarded_at_its_deadline(queued_s, done):
+    class Queued(Pump):
+        async def set(self, raw):
+            await anyio.sleep(queued_s)
+            return await super().set(raw)
+
+    kv, lock = tree({"agent.pump.t": {"src": "set", "state": "is", "kind": "lock"}}), Queued()
+    async with running(kv, lock):
+        kv.put("set", False)
+        await anyio.sleep(120)
+        assert lock.done == done
+        assert kv.at("@.commands.pump.t.set")["last"]["outcome"] == ("done" if done else "failed")
+
+
 async def test_in_a_trial_the_state_is_read_and_nothing_is_sent():
     kv, pump = tree({"agent.pump.t": PUMP, "@.trial": True}), Pump(raw=1, is_readable=True)
     async with running(kv, pump):

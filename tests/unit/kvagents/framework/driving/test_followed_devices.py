@@ -64,14 +64,14 @@ def test_a_relay_becomes_a_door_once_its_contact_is_declared():
     tree.catch_up()
     assert (tree.told, tree.devices.is_current) == (["garage.relay", "lamp"], True)
     wiring = DoorWiring(P("garage"), P("garage.relay"), (P("garage.contact"),), 20)
-    assert tree.describe("garage.relay") == Description(True, True, wiring)
+    assert tree.describe("garage.relay") == Description(True, True, wiring, is_opener=True)
     tree.put("@.sources.garage.contact", None)
     assert (tree.told, tree.describe("garage.relay").wiring) == (["garage.relay"], None)
     tree.put("@.sources.garage.relay", None)
     tree.put("@.about.garage", {"type": "door", "travel": 20, "contacts": ["hall.contact"]})
     assert tree.describe("garage.relay").wiring == wiring._replace(contacts=(P("hall.contact"),))
     tree.add("garage.position", "cover", relay=P("garage.relay"))
-    assert tree.describe("garage.position") == Description(opens_a_way=True)
+    assert tree.describe("garage.position") == Description(opens_a_way=True, is_opener=True)
 
 
 def test_a_group_has_a_reading_only_if_all_its_members_are_of_its_sort():

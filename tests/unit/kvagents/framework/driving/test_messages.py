@@ -12,6 +12,10 @@ from tests.unit.kvagents.framework.driving.bench import RULE, Bench, lamp, relay
 from tests.unit.kvagents.framework.driving.states import BLIND, BUTTON, DOOR, LOCK, SWITCH, command, with_rules
 
 STOPPED = "and send the command again"
+OPENER = replace(BUTTON, profile=replace(BUTTON.profile, is_opener=True))
+TOO_LATE_TO_OPEN = (
+    "expired: a command 11 s old is not carried out, 10 s is the limit: send it again, or check the clocks"
+)
 
 
 class Told(Bench):
@@ -122,7 +126,14 @@ def test_a_refusal_is_reported_in_the_words_of_the_bus():
         (with_rules(LOCK, restore=True, command_age_s=5), "eva", 6, "done"),
         (with_rules(SWITCH, renew_within_s=9, fail_safe=True), "eva", 100, "done"),
         (BUTTON, "eva", -60, "sent"),
-        (BUTTON, "eva", -61, "expired: an action dated 61 s ahead is not carried out: check the clocks"),
+        (BUTTON, "eva", -61, "expired: a command dated 61 s ahead is not carried out: check the clocks"),
+        (OPENER, "eva", 9.9, "sent"),
+        (OPENER, "eva", 11, TOO_LATE_TO_OPEN),
+        (OPENER, "eva [late 6.0 s]", 5, TOO_LATE_TO_OPEN),
+        (OPENER, "kim [program]", 11, TOO_LATE_TO_OPEN),
+        (with_rules(OPENER, command_age_s=600), "eva", 11, TOO_LATE_TO_OPEN),
+        (OPENER, "rules/house.a", 59, "sent"),
+        (OPENER, "eva", -11, "expired: a command dated 11 s ahead is not carried out: check the clocks"),
         (BUTTON, "eva [hold 60]", 0, "overruled: an action cannot be held"),
         (SWITCH, "eva [release]", 60, "done"),
         (SWITCH, "eva [release]", 61, "expired: a release 61 s old is not carried out"),

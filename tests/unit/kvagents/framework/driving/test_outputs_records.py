@@ -14,7 +14,6 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.output_rules import OutputRules
-from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.holds import Decision
 from kvnode.model.outcomes import Last, Outcome, Result
@@ -66,7 +65,7 @@ async def test_without_a_record_an_earlier_read_back_dates_the_last_command():
         assert await outputs_of(kv, recorded={PUMP.src})[0].recall(PUMP) == Record()
 
 
-async def test_a_record_is_deleted_with_the_last_output_of_its_path_and_does_not_return():
+async def test_a_record_keeps_only_its_command_when_the_last_output_of_its_path_is_removed():
     twin = replace(PUMP, path=P("agent.toy.t.twin"), state=P("twin"))
     async with VirtualNode({PLACE: STORED}).connect() as kv:
         outputs, tell = outputs_of(kv)
@@ -82,8 +81,8 @@ async def test_a_record_is_deleted_with_the_last_output_of_its_path_and_does_not
         outputs.keep_below([twin.path])
         assert not outputs.is_new(twin)
         outputs.keep_below([ENTRY])
-        assert (tell.mock_calls, outputs.readings) == ([call(PLACE, ABSENT)], {})
-        assert await outputs.recall(PUMP) == Record()
+        assert (tell.mock_calls, outputs.readings) == ([call(PLACE, {"time": T0, "dot": "a1"})], {})
+        assert await outputs.recall(PUMP) == Record(T0, "a1")
         assert outputs.machine(PUMP) is not machine
 
 

@@ -1,5 +1,6 @@
 """What an output with ``repeat`` or ``restore`` is sent after a restart of its agent or of its binding."""
 
+import math
 from dataclasses import replace
 
 import pytest
@@ -113,7 +114,7 @@ def test_the_last_write_is_the_fail_safe_value_unless_a_safety_hold_says_what_is
     if is_held:
         bench.impose("on", True)
     write = bench.tell("on", DeviceMachine.leave)
-    assert write == (({bench.parts["on"]: False}, True, False) if has_fail_safe and not is_held else None)
+    assert write == (({bench.parts["on"]: False}, True, False, math.inf) if has_fail_safe and not is_held else None)
 
 
 def test_with_restore_a_lease_returns_after_a_restart_and_still_counts_as_its_writers():

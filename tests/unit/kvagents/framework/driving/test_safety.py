@@ -96,7 +96,7 @@ def test_an_agreeing_command_gets_its_outcome_from_the_device():
     away.impose("on", True)
     away.command(on=True)
     result = away.records["on"].last.result
-    assert (str(result), result.is_retried) == ("failed: offline", True)
+    assert (str(result), result.is_retried) == ("still trying: offline", True)
     unread = relay(answers=False)
     unread.impose("on", True)
     unread.run(10)

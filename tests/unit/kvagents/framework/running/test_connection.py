@@ -211,6 +211,8 @@ async def test_the_record_of_a_command_stays_while_another_output_obeys_it():
         kv.put("set", True)
         for lamp, is_recorded in (("l0", True), ("l1", False)):
             await anyio.sleep(1)
+            if not is_recorded:
+                kv.put("set", ABSENT)
             kv.put(f"agent.lamps.t.{lamp}", ABSENT)
             await anyio.sleep(1)
             assert bool(kv.at("@.commands.lamps.t.set")) is is_recorded

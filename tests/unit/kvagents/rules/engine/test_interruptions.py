@@ -143,7 +143,9 @@ def test_a_rule_that_is_no_longer_a_state_rule_ends():
 
 
 def test_an_edit_moves_no_door():
-    house = Home({"while": "a", "do": {"gate": 100}, "else": {"gate": 0}}, a=True, gate=0)
+    house = Home({"while": "a", "do": {"gate": 100}, "else": {"gate": 0}}, a=False, gate=0)
+    house.put("12:00", a=True)
+    house.did()
     house.edit("12:01", {"while": "a", "do": {"x": 1}})
     why = "home.gate stays at 100: an edit has taken it from the rule, so set it yourself"
     assert (house.did(), house.error) == (["12:01 x=1"], ("not_moved", why))
