@@ -24,6 +24,7 @@ A node takes its settings from four places. Later ones override earlier ones:
 `kv node run --show-config` with the same options prints each effective setting and its source, then exits.
 
 The file is YAML 1.2, so `on`, `12:30` and `2026-01-01` are text, and `true` and `false` are the only booleans.
+Save it as UTF-8, or as UTF-16 with a byte-order mark.
 Anchors and tags are refused. Relative paths start from the folder in which the node is started. All errors are
 reported at once, with their location:
 
