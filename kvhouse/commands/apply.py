@@ -14,7 +14,7 @@ from kvnode.cli.arguments.durations import DURATION
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit, complain, usage
-from kvnode.cli.output.text import printable
+from kvnode.data.text.printable import printable
 from kvnode.service.installation import Installation
 
 MAX_SINCE_S: Final = 3660 * 86_400

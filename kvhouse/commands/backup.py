@@ -20,7 +20,7 @@ from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
 from kvnode.cli.console import Console
 from kvnode.cli.errors import complain, reported, usage
 from kvnode.cli.output.progress import Progress
-from kvnode.cli.output.text import printable
+from kvnode.data.text.printable import printable
 from kvnode.service.errors import ServiceError
 
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ from kvnode.cli.arguments.idle_options import only_with, overridden_by
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.output.text import printable
 from kvnode.data.system.local_zone import local_zone
+from kvnode.data.text.printable import printable
 from kvnode.data.text.yamlout import to_yaml
 from kvnode.service.installation import Installation
 from kvnode.service.installed_unit import typed

@@ -12,8 +12,8 @@ from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit
-from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
+from kvnode.data.text.printable import printable
 
 if TYPE_CHECKING:
     from kvnode.client import Client

@@ -7,6 +7,7 @@ import textwrap
 from collections.abc import Hashable, Mapping
 from typing import Any, Final
 
+from kvnode.data.text.printable import printable
 from kvnode.data.text.yamlout import WIDTH, to_block
 
 
@@ -61,6 +62,6 @@ class File:
 
 def _comment(text: str, indent: int) -> list[str]:
     start = f"{' ' * indent}# "
-    printable = "".join(letter if letter.isprintable() else " " for letter in text)
-    lines = textwrap.wrap(printable, WIDTH - len(start), break_long_words=False, break_on_hyphens=False)
-    return [start + line for line in lines]
+    line = printable(text, replacement=" ")
+    lines = textwrap.wrap(line, WIDTH - len(start), break_long_words=False, break_on_hyphens=False)
+    return [start + part for part in lines]

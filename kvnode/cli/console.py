@@ -89,7 +89,7 @@ class Console(GlobalOptions):
 
     def answer(self, value: Any, text: str) -> None:
         """Print a single result: `text`, which may have several lines, or `value` in a machine format."""
-        from kvnode.cli.output.text import printable
+        from kvnode.data.text.printable import printable
         from kvnode.data.text.value_text import to_data
 
         self.output().one(to_data(value), lambda: printable(text, multiline=True))

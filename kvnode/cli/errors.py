@@ -11,8 +11,8 @@ from enum import IntEnum
 from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
-from kvnode.cli.output.text import printable
 from kvnode.data.system.journal import WARNING, for_stream
+from kvnode.data.text.printable import printable
 from kvnode.service.errors import ServiceError
 
 if TYPE_CHECKING:

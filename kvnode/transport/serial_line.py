@@ -9,6 +9,7 @@ from typing import Final
 
 import anyio
 
+from kvnode.data.text.printable import printable
 from kvsat.wire.half_duplex import HalfDuplexLink
 from kvsat.wire.link import TEXT, UP, Link
 
@@ -114,7 +115,7 @@ class SerialLine:
         self._logged = self._logged + 1 if minute == self._log_minute else 1
         self._log_minute = minute
         if self._logged <= TEXT_LINES_PER_MINUTE:
-            text = "".join(c if c.isprintable() else ascii(c)[1:-1] for c in line.decode())
+            text = printable(line.decode())
             _log.info("text on the line", extra={"port": self.address.path, "text": text})
         elif self._logged == TEXT_LINES_PER_MINUTE + 1:
             _log.info("too much text on the line, skipping up to a minute", extra={"port": self.address.path})

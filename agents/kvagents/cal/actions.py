@@ -26,10 +26,10 @@ from kvagents.framework.cli.storing import store
 from kvagents.framework.toolbox.http_client import HttpClient
 from kvagents.framework.toolbox.origins import ALLOW, Origin, parse_allowed
 from kvagents.framework.toolbox.steps import Ack, Record
-from kvagents.framework.toolbox.text import printable
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.data.system.prompts import ask_secret
+from kvnode.data.text.printable import printable
 
 
 async def _calendars(session: ConsoleSession, name: str | None = None) -> dict[str, Calendar]:
@@ -52,7 +52,7 @@ async def _calendars(session: ConsoleSession, name: str | None = None) -> dict[s
 
 
 def _warn(text: str) -> None:
-    click.echo("kv: " + printable(text), err=True)
+    click.echo("kv: " + printable(text, replacement=""), err=True)
 
 
 async def _children(session: ConsoleSession, parent: Path) -> dict[str, Any]:

@@ -12,11 +12,11 @@ from kvagents.framework import Failed, ask
 from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, parameters
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
-from kvagents.framework.toolbox.text import printable
 from kvagents.job.config import EACH
 from kvagents.job.record import RECORDS, Record
 from kvnode.client import Client
 from kvnode.core.path import Element, Path
+from kvnode.data.text.printable import printable
 from kvnode.data.text.times import age
 from kvnode.model.sources import STATUS, state_of
 
@@ -120,7 +120,7 @@ def _print(console: Console, rows: list[_Row]) -> None:
         lines.append(f"{row.name} on {record.host or '-'}: {row.state}" + (f" ({problem})" if problem else ""))
         lines.append(f"runs {record.runs}, failures {record.failures}, restarts {record.restarts}")
         lines += [*last.stdout.splitlines(), *last.stderr.splitlines()] if last else []
-    text = "\n".join(printable(line.expandtabs()) for line in lines)
+    text = "\n".join(printable(line.expandtabs(), replacement="") for line in lines)
     console.answer([row.value() for row in rows], text)
 
 

@@ -17,7 +17,6 @@ import anyio
 from kvagents.framework import Failed, Inputs, Link, Machine, WatchItem
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.followed_clock import FollowedClock
-from kvagents.framework.toolbox.text import printable
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, MEMORY, RECORDS, STEADY_S, Record, RunEnd
@@ -25,6 +24,7 @@ from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import AWAITS_SERVER, CLOCK, SYSTEM
 from kvnode.data.errors import Severity
+from kvnode.data.text.printable import printable
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 
 CHECK_S: Final = 30.0
@@ -229,7 +229,7 @@ class _Runner:
         elif last is None or last.problem is None or (spec.is_service and last.problem == INTERRUPTED):
             link.works(link.path)
         else:
-            detail = printable(_last_line(last.stderr))
+            detail = printable(_last_line(last.stderr), replacement="")
             link.failed(link.path, "failed", f"{spec.program} {last.problem}" + (f": {detail}" if detail else ""))
 
     async def _run_by_hand(self, arguments: Mapping[str, Any]) -> AsyncIterator[Any]:

@@ -15,7 +15,7 @@ from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unrea
 from kvagents.framework.cli.listing import Report, Rows, listing, watching
 from kvagents.framework.cli.named_entries import find_named
 from kvagents.satellite.image import MAX_DRIVER_BYTES
-from kvagents.satellite.messages import printable
+from kvagents.satellite.messages import MAX_TEXT
 from kvagents.satellite.overview import read_boards, read_channels
 from kvagents.satellite.places import CONSOLES, status_of
 from kvnode.client import Change, Client
@@ -23,6 +23,7 @@ from kvnode.core.path import Path
 from kvnode.data.system.extras import install_command
 from kvnode.data.system.small_files import read_text
 from kvnode.data.text.encodings import NotText
+from kvnode.data.text.printable import printable
 
 ANSWER_TIMEOUT_S: Final = 30.0
 TRIAL_TIMEOUT_S: Final = 360.0
@@ -220,7 +221,7 @@ async def _console(console: Console, report: Report, name: str) -> None:
     """Follow what a satellite prints, until Ctrl-C."""
     async with _board(console, name) as (kv, path, _), kv.events(CONSOLES / path) as events:
         async for event in events:
-            report([printable(str(event.value))], {"text": event.value})
+            report([printable(str(event.value)[:MAX_TEXT])], {"text": event.value})
 
 
 @satellite.subcommand("restart", examples=("kv satellite restart house.attic",))

@@ -5,8 +5,12 @@ from __future__ import annotations
 from types import NoneType
 from typing import Any, Final, NamedTuple
 
+from kvnode.data.text.printable import printable
 from kvsat.board.protocol import MSG_HELLO, MSG_LOG, MSG_REPLY, MSG_VALUE
 from kvsat.wire.pack import unpack
+
+MAX_TEXT: Final = 300
+"""The characters of a text from a board that are shown."""
 
 
 class Hello(NamedTuple):
@@ -64,15 +68,12 @@ def decode(data: bytes) -> Message | None:
     if not (isinstance(items, list) and items and isinstance(items[0], int) and items[0] in _FIELDS):
         return None
     kind, types = _FIELDS[items[0]]
-    fields: list[Any] = [printable(item) if isinstance(item, str) else item for item in items[1 : len(types) + 1]]
+    fields: list[Any] = [
+        printable(item[:MAX_TEXT]) if isinstance(item, str) else item for item in items[1 : len(types) + 1]
+    ]
     if len(fields) < len(types) or not all(map(isinstance, fields, types)):
         return None
     message = kind(*fields)
     if isinstance(message, Hello) and message.rejected:
-        return message._replace(rejected=[printable(str(message.rejected[index])) for index in (0, -1)])
+        return message._replace(rejected=[printable(str(message.rejected[index])[:MAX_TEXT]) for index in (0, -1)])
     return message
-
-
-def printable(text: str) -> str:
-    """Escape control characters, so that a board cannot steer a terminal."""
-    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text[:300])

@@ -9,7 +9,8 @@ from typing import Any, Final, Protocol
 import anyio
 
 from kvagents.framework import Failed
-from kvagents.satellite.messages import Hello, Log, Reply, Value, decode, printable
+from kvagents.satellite.messages import MAX_TEXT, Hello, Log, Reply, Value, decode
+from kvnode.data.text.printable import printable
 from kvsat.wire.link import DOWN, TEXT, Link
 from kvsat.wire.pack import pack
 
@@ -104,7 +105,7 @@ class BoardSession:
         link.feed(line.read(), round(anyio.current_time() * 1000))
         for kind, data in link.events():
             if kind == TEXT and self._is_cable:  # text between frames is not authenticated
-                self._on_text(printable(data.decode()))
+                self._on_text(printable(data.decode()[:MAX_TEXT]))
             elif kind == DOWN and hasattr(self, "hello"):
                 raise Ended("the board has restarted")
             elif kind >= 0:

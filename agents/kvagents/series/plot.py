@@ -14,8 +14,8 @@ from math import ceil
 from typing import Final
 
 from kvagents.framework.past.points import Points
-from kvagents.framework.toolbox.text import printable
 from kvagents.series import scales
+from kvnode.data.text.printable import printable
 
 _DOTS: Final = ((0x01, 0x08), (0x02, 0x10), (0x04, 0x20), (0x40, 0x80))
 _BLANK: Final = 0x2800
@@ -236,7 +236,7 @@ def _axis(start: float, end: float, look: Look) -> list[list[Cell]]:
 
 
 def _cells(text: str, colour: int) -> list[Cell]:
-    return [(sign, colour) for sign in printable(text, "?")]
+    return [(sign, colour) for sign in printable(text, replacement="?")]
 
 
 def _shown(row: Sequence[Cell], look: Look) -> str:

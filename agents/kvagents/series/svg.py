@@ -8,9 +8,9 @@ from html import escape
 from typing import Final
 
 from kvagents.framework.past.points import Points
-from kvagents.framework.toolbox.text import printable
 from kvagents.series import scales
 from kvagents.series.plot import Curve, newest, panels
+from kvnode.data.text.printable import printable
 
 WIDTH: Final = 1000
 _LEFT, _RIGHT, _PANEL, _BAR, _ROW = 76, WIDTH - 28, 190, 16, 22
@@ -73,7 +73,7 @@ class _Drawing:
 
     def text(self, x: float, y: float, text: str, anchor: str = "start", colour: str = "#333") -> None:
         place = f'x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}"'
-        self.parts.append(f'<text {place} fill="{colour}">{escape(printable(text, "?"))}</text>')
+        self.parts.append(f'<text {place} fill="{colour}">{escape(printable(text, replacement="?"))}</text>')
 
     def box(self, x: float, y: float, width: float, height: float, colour: str) -> None:
         self.parts.append(f'<rect x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height}" fill="{colour}"/>')

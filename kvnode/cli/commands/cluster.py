@@ -13,10 +13,10 @@ from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.output.text import printable
 from kvnode.cli.trust.admin import Admin, administering, create_admin, discard_admin, held_by
 from kvnode.cli.trust.key_files import admin_folder
 from kvnode.core.path import Path as TreePath
+from kvnode.data.text.printable import printable
 from kvnode.service.installation import Installation
 
 cluster: Final = KvGroup(

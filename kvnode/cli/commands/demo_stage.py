@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final
 
 import anyio
 
-from kvnode.cli.output.text import printable
 from kvnode.cli.processes.ports import free_port
+from kvnode.data.text.printable import printable
 
 from .demo_parts import Child, DemoError, DemoNode, running
 

@@ -16,7 +16,7 @@ from kvnode.cli.connecting.address import is_served, node_address, node_variable
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, unwrap
 from kvnode.cli.output.render import Output
-from kvnode.cli.output.text import printable
+from kvnode.data.text.printable import printable
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig

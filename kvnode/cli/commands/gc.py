@@ -8,8 +8,8 @@ from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
+from kvnode.data.text.printable import printable
 
 
 @command("gc", examples=("kv gc --explain home.attic.temp", "kv gc --explain home.attic.temp --format json"))

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
 from kvnode.data.importing.moat_agents import convert
 from kvnode.data.importing.moat_conversion import Conversion
 from kvnode.data.system.entry_points import AGENTS, complaint, installed
 from kvnode.data.text.plural import counted
+from kvnode.data.text.printable import printable
 from kvnode.service.installation import how_to_run
 
 

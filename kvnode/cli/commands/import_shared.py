@@ -15,10 +15,10 @@ from kvnode.cli.entries.loading import Counts, Loader
 from kvnode.cli.halfway import halfway
 from kvnode.cli.inputs.lines import Item
 from kvnode.cli.output.progress import Progress
-from kvnode.cli.output.text import printable
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path
 from kvnode.data.importing.moat import Skipped
+from kvnode.data.text.printable import printable
 
 _SHOWN: Final = 20
 

@@ -10,10 +10,10 @@ from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.output.text import printable
 from kvnode.cli.trust.admin import held_by
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.text.printable import printable
 
 if TYPE_CHECKING:
     from kvnode.model.household import Household

@@ -14,7 +14,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.output.render import full_value, short_value
 from kvnode.cli.output.table import print_rows
-from kvnode.cli.output.text import printable
+from kvnode.data.text.printable import printable
 from kvnode.data.text.times import age, rfc3339
 
 if TYPE_CHECKING:

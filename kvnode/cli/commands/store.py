@@ -21,8 +21,8 @@ from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.render import Output
 from kvnode.cli.output.table import Table
-from kvnode.cli.output.text import printable
 from kvnode.data.text.plural import counted
+from kvnode.data.text.printable import printable
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -20,11 +20,11 @@ from kvnode.cli.inputs.stdin import read_text
 from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.render import short_value
 from kvnode.cli.output.table import print_rows
-from kvnode.cli.output.text import printable
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, Pattern
 from kvnode.data.checking.budget import Budget
 from kvnode.data.text.plural import counted
+from kvnode.data.text.printable import printable
 from kvnode.data.text.value_text import parse_json, to_data
 from kvnode.model.points import TYPES
 from kvnode.model.value_types import MAX_STEPS, TypeIndex, ValueType, name_of, steps_for

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.output.table import print_rows
-from kvnode.cli.output.text import printable
 from kvnode.cli.trust.admin import held_by
+from kvnode.data.text.printable import printable
 
 if TYPE_CHECKING:
     from kvnode.building.access.access_list import AccessList, User

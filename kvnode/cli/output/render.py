@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, TextIO
 
-from kvnode.cli.output.text import ANY_CONTROL, printable
+from kvnode.data.text.printable import ANY_CONTROL, printable
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 
 _LINE: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from kvnode.cli.output.render import Output
-from kvnode.cli.output.text import printable
+from kvnode.data.text.printable import printable
 
 RICH_ROWS_MAX: Final = 500
 """Longer tables are streamed, so that a large tree is not held in memory."""

@@ -13,7 +13,7 @@ from kvnode.cli.arguments.idle_options import is_given
 from kvnode.cli.console import Console
 from kvnode.cli.errors import complain, usage
 from kvnode.cli.output.render import Output, json_line
-from kvnode.cli.output.text import printable
+from kvnode.data.text.printable import printable
 
 FIELDS: Final = ("path", "value", "node", "tick", "time", "author", "conflict", "lease", "until", "expired", "dot")
 """The fields of a value's row, and its columns in CSV."""

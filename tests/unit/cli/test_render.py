@@ -8,8 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvnode.cli.output.render import Output, full_value, printable, short_value
+from kvnode.cli.output.render import Output, full_value, short_value
 from kvnode.cli.output.table import Outline, Table
+from kvnode.data.text.printable import printable
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import parse_value
 

@@ -5,15 +5,12 @@ from __future__ import annotations
 import re
 import unicodedata
 
-
-def printable(text: str, replacement: str = "") -> str:
-    """Replace every character that is not printable, including tabs and line breaks."""
-    return "".join(char if char.isprintable() else replacement for char in text)
+from kvnode.data.text.printable import printable
 
 
 def one_line(text: str) -> str:
     """Join the printable words of `text` with single spaces."""
-    return " ".join(printable(text, " ").split())
+    return " ".join(printable(text, replacement=" ").split())
 
 
 def underscored(text: str) -> str:

@@ -30,7 +30,6 @@ from kvagents.framework.cli.console import (
 )
 from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import AMOUNT, DAY, micros
-from kvagents.framework.toolbox.text import printable
 from kvagents.series.catalogue import LONGEST_TEXT, recordable
 from kvagents.series.commands.common import call, inventories, local, patterns_of, shown
 from kvagents.series.formats import EPOCH, Hints, Row, iso
@@ -40,6 +39,7 @@ from kvagents.series.union import MS
 from kvnode.client import Change, Client
 from kvnode.core.path import ROOT, Path, PathError, Pattern
 from kvnode.data.text.plural import counted
+from kvnode.data.text.printable import printable
 from kvnode.model.units import conversion
 
 HISTORY: Final = "@.history"
@@ -78,7 +78,7 @@ class _Skipped:
 
     def show(self) -> None:
         for reason in self.reasons:
-            click.echo(f"skipped {printable(reason)}", err=True)
+            click.echo(f"skipped {printable(reason, replacement='')}", err=True)
         if self.count > MOST_LISTED:
             click.echo(f"skipped {self.count - MOST_LISTED} more", err=True)
 
