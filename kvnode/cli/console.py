@@ -75,8 +75,7 @@ class Console(GlobalOptions):
         and its value for machine formats.
         """
         from kvnode.cli.output.table import print_rows
-        from kvnode.cli.output.text import cell_text
-        from kvnode.data.text.value_text import to_data
+        from kvnode.data.text.value_text import cell_text, to_data
 
         def shown(row: Any) -> tuple[list[str], Any]:
             if isinstance(columns, Mapping):

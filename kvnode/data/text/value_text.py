@@ -1,4 +1,4 @@
-"""Parses values that users type, and converts values to JSON-like data.
+"""Parses values that users type, and converts values to JSON-like data or to a table's cells.
 
 A value is JSON if it parses as JSON; otherwise it is a plain scalar of YAML 1.2, core schema (YAML 1.2.2, section
 10.3.2): null, a boolean, an integer, a float, or - everything else - text. So ``on``, ``12:30`` and ``2026-01-01``,
@@ -103,3 +103,12 @@ def _check_storable(value: Any) -> None:
         pack(value)
     except ValueCodecError as exc:
         raise ValueTextError(str(exc)) from None
+
+
+def cell_text(value: object) -> str:
+    """Format a cell: a dash for None, and JSON for a boolean, a map or a list."""
+    if value is None:
+        return "-"
+    if isinstance(value, (dict, list)):
+        return json.dumps(value, ensure_ascii=False, default=str)
+    return str(value).lower() if isinstance(value, bool) else str(value)

@@ -47,7 +47,6 @@ from kvnode.cli.errors import complain, unwrap
 from kvnode.cli.halfway import halfway as halfway
 from kvnode.cli.halfway import portion as portion
 from kvnode.cli.halfway import step as step
-from kvnode.cli.output.text import cell_text as cell_text
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
 from kvnode.data.system.user_folders import sandbox

@@ -14,7 +14,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import wraps
 from typing import Any
 
-from kvagents.framework.cli.console import Columns, Console, cell_text
+from kvagents.framework.cli.console import Columns, Console
+from kvnode.data.text.value_text import cell_text
 
 Rows = Sequence[Any]
 """Rows as :meth:`Console.show` takes them: maps, or pairs of cells and a value for machine formats."""

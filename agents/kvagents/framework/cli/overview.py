@@ -9,13 +9,13 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.framework.claims.standby import standby_nodes
-from kvagents.framework.cli.console import cell_text
 from kvagents.framework.tree.reads import values_below
 from kvnode.client import Client, Reading
 from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.data.text.times import short_duration
+from kvnode.data.text.value_text import cell_text
 from kvnode.model.points import Points
 from kvnode.model.quality import AgentStatus, judge
 from kvnode.model.sources import STATUS, Source, is_device_status, state_of
