@@ -118,7 +118,10 @@ class Points:
         return describe(path, self.sources.get(path), self.abouts.get(path, _NO_ABOUT), self.limits(path))
 
     def group(self, path: Path) -> Group | None:
-        """Return the group at a path, or its part such as ``brightness``, unless an agent provides it."""
+        """Return the group at a path, or its part such as ``brightness``, unless an agent provides it.
+
+        Members that are disabled do not count.
+        """
         is_part = bool(path) and path[-1] in _PARTS_OF_GROUPS and not self._is_group(path)
         top = path.parent if is_part else path
         if not self._is_group(top):
@@ -134,7 +137,7 @@ class Points:
                 singles.append(self.main_of(whole_of(self.point(member)) / path[-1:]))
             else:
                 singles.append(self.main_of(member))
-        group = group_of([self.point(single) for single in dict.fromkeys(singles)])
+        group = group_of([self.point(single) for single in dict.fromkeys(singles) if not self.is_disabled(single)])
         if is_part and path[-1] == "move" and group.left_out:  # up and down must not leave a blind behind
             return Group(None, (), tuple(singles))
         return group._replace(helper=self.point(path)) if self.is_point(path) else group

@@ -112,6 +112,31 @@ def test_a_hold_outlasts_disabling_and_a_rule_gets_its_way_afterwards(bus):
     """)
 
 
+def test_groups_and_selections_go_on_without_a_disabled_member():
+    journal = play("""
+        hosts attic
+        device bus mqtt on attic
+        contact home.den.left on bus {kind: open}
+        contact home.den.right on bus {kind: open}
+        relay home.den.lamp on bus {kind: light}
+        relay home.den.spot on bus {kind: light}
+        entry @.about.home.lights {members: [home.den.lamp, home.den.spot]}
+        agent rules house on attic
+        entry agent.rules.house.a {use: {w: any open in home.den}, while: w, do: {light in home.den: true}}
+        run 20 s
+        change agent.mqtt.bus.home_den_right {enabled: false}
+        change agent.mqtt.bus.home_den_spot {enabled: false}
+        run 5 s
+        turn home.den.left true
+        within 5 s expect real home.den.lamp = true
+        set home.lights false
+        expect real home.den.lamp = false
+        run 3 min
+        expect no errors
+    """)
+    assert [outcome for _, outcome in journal.answers] == ["done"]
+
+
 @pytest.mark.parametrize("bus", ["gpio", "modbus"])
 def test_a_switch_does_not_command_a_disabled_device_when_its_agent_restarts(bus):
     play(f"""

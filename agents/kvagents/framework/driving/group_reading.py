@@ -14,7 +14,7 @@ from kvagents.framework.driving.followed_devices import GroupWiring
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.readings.feed import Feed
 from kvnode.core.path import Path
-from kvnode.model.quality import Verdict
+from kvnode.model.quality import DISABLED, Verdict
 from kvnode.model.sources import Quality
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ async def _follow_blinds(link: Link, entry: Path, members: Sequence[Path], show:
     """Show the members' position in place of the one that the bus reports for the group, until cancelled."""
     async with link.inputs({str(path): path for path in members}) as inputs:
         while True:
-            blinds = inputs.now()
+            blinds = _enabled(inputs.now())
             unknown = [name for name, blind in blinds.items() if not (blind.is_fresh and is_number(blind.value))]
             if unknown:
                 _set_doubt(link, entry, Verdict(Quality.UNKNOWN, f"the position of {unknown[0]} is not known"))
@@ -78,7 +78,7 @@ async def _follow_switches(link: Link, entry: Path, members: Sequence[Path], sho
     async with link.inputs({str(path): path for path in members}) as inputs:
         were_on: set[str] = set()
         while True:
-            switches = inputs.now()
+            switches = _enabled(inputs.now())
             has_unread_member = _has_unread_member(link, entry)
             if has_unread_member:
                 switches = {name: switch for name, switch in switches.items() if switch.value is not None}
@@ -101,8 +101,13 @@ async def _check_switches(link: Link, entry: Path, members: Sequence[Path]) -> N
     """Distrust a gateway's reading of a group while it depends on a lost member, until cancelled."""
     async with link.inputs({str(path): path for path in members}) as inputs:
         while True:
-            _set_doubt(link, entry, _doubt_about(inputs.now()))
+            _set_doubt(link, entry, _doubt_about(_enabled(inputs.now())))
             await inputs.changed_or_aged()
+
+
+def _enabled(members: Mapping[str, Known]) -> Mapping[str, Known]:
+    """Leave out the members whose entries are disabled, unless all are."""
+    return {name: member for name, member in members.items() if not member.reason.startswith(DISABLED)} or members
 
 
 def _has_unread_member(link: Link, entry: Path) -> bool:

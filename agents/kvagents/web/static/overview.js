@@ -7,7 +7,7 @@ import { pattern, split } from "./paths.js";
 import { openQuestions } from "./questions.js";
 import { ALARMS, freshValue, stateWords } from "./states.js";
 import { described, tile } from "./tiles.js";
-import { about, acknowledgement, headline, number, openErrors } from "./values.js";
+import { about, acknowledgement, headline, isDisabled, number, openErrors } from "./values.js";
 import { html, nothing, repeat } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -47,10 +47,10 @@ const isOnOrOpen = ({ part }) => (part.kind === "lock" ? freshValue(part) === fa
 /** @param {Counted[]} counted */
 const devicesOf = (counted) => [...new Set(counted.map(({ device }) => device))];
 
-/** A helper or a secondary part that has never had a value is no cause for doubt. @param {Counted} counted */
+/** A helper or a secondary part that has never had a value, or a disabled device, is no cause for doubt. @param {Counted} counted */
 function isUnknown({ device, part }) {
   const quality = live.judged(part.path)?.quality ?? "fresh";
-  return quality === "missing" ? !!part.source && part === device.main : quality !== "fresh";
+  return quality === "missing" ? !!part.source && part === device.main && !isDisabled(part.path) : quality !== "fresh";
 }
 
 /**

@@ -5,7 +5,7 @@ import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { awaited, command, control, href, icon, lookOf, trouble } from "./parts.js";
 import { ALARMS, freshValue, isAction, isActive, isDoor, isMovable, isScene, lacksThermometer, movementOf, roomTemperature, statePart, stateWords, verdictOn } from "./states.js";
-import { about, title } from "./values.js";
+import { about, isDisabled, title } from "./values.js";
 import { classMap, html, nothing } from "./vendor/lit.js";
 import { nextOf } from "./week.js";
 import { t } from "./words.js";
@@ -57,7 +57,7 @@ function noteOn(device, quality) {
   const row = live.get(statePart(device).path);
   if (device.parts.some((part) => part.source && awaited(part.path))) return t("waiting");
   if (row?.conflict) return t("conflict");
-  if (quality === "missing") return t("no report yet");
+  if (quality === "missing") return isDisabled(statePart(device).path) ? t("disabled") : t("no report yet");
   return quality === "fresh" ? "" : trouble(quality, row);
 }
 

@@ -312,6 +312,9 @@ export const judge = (path) => verdict(path).quality;
 /** @param {string} agent */
 const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
 
+/** True for a point whose entry is disabled in its agent. @param {string} path */
+export const isDisabled = (path) => !!live.judged(path)?.reason?.startsWith("it is disabled in the agent");
+
 /**
  * Return the paths of a point's command, and of the record of its outcome.
  * @param {Source | null} source
