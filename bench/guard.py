@@ -42,11 +42,11 @@ from kvnode.data.clock import SET_SINCE_S, Clock, running_on
 from kvnode.node.membership import Caller
 from kvnode.node.peers.dial import DialLimits
 from kvnode.node.peers.liveness import LivenessLimits
-from kvnode.testing.inprocess import eventually, running_node
-from kvnode.testing.served import ServedNode
 from kvnode.transport.connection import Connection
 from kvnode.transport.frame_reader import Frames
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import eventually, running_node
+from tests.harness.served import ServedNode
 
 RECORD: Final = Path(__file__).with_name("guard.json")
 SLACK: Final = 1.05

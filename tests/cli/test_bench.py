@@ -12,10 +12,10 @@ from kvnode.cli.benchmark.measures import BULK, FAST
 from kvnode.cli.connecting import session
 from kvnode.cli.main import main
 from kvnode.client import Client, connect
-from kvnode.testing.inprocess import running_node
-from kvnode.testing.served import FAST as QUICK_TIMES
-from kvnode.testing.served import ServedNode
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import running_node
+from tests.harness.served import FAST as QUICK_TIMES
+from tests.harness.served import ServedNode
 
 
 class OneNode:

@@ -8,7 +8,8 @@ import pytest
 
 from kvnode.client import NotFound
 from kvnode.core.path import Path
-from kvnode.model.sources import SOURCES, Source
+from kvnode.data.subtrees import SOURCES
+from kvnode.model.sources import Source
 from tests.cli.test_scripts import kv, tree
 from tests.support.moat import MoatFile
 

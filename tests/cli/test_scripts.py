@@ -27,10 +27,10 @@ from kvnode.client import Change, Put, connect, sync
 from kvnode.client.sync import SyncClient
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import parse_value
-from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.processes import environment
-from kvnode.testing.served import served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, eventually
+from tests.harness.served import served_client
 from tests.support.commands import Result
 from tests.support.secured_agents import SecuredHouse
 from tests.support.secured_agents import secured as secured

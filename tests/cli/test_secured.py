@@ -12,8 +12,8 @@ from kvnode.client import sync
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import decode_answer, framed
 from kvnode.codec.framing import FrameDecoder
-from kvnode.testing.inprocess import WAIT_S
 from kvnode.testing.processes import NodeProcess
+from tests.harness.inprocess import WAIT_S
 from tests.support.secured_agents import SecuredHouse
 from tests.support.secured_agents import secured as secured
 

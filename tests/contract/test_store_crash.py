@@ -26,11 +26,11 @@ from tests.harness.store_bench import INC, Held, persist, read_all, refused
 
 COMMITTER = """
 import sys
-from kvnode.store import LoggedStore, SqliteStore
+from kvnode.store import SqliteStore, WalStore
 from kvnode.core.ticks import Ticks
 from tests.harness.store_bench import INC, persist
 
-store = LoggedStore(sys.argv[1], log_bytes=int(sys.argv[2])) if int(sys.argv[2]) else SqliteStore(sys.argv[1])
+store = WalStore(sys.argv[1], log_bytes=int(sys.argv[2])) if int(sys.argv[2]) else SqliteStore(sys.argv[1])
 count, each = map(int, sys.argv[3:5])
 number = int(store.load().meta.get("number", b"0"))
 print("ready", flush=True)

@@ -11,7 +11,7 @@ from kvhouse.planning.applying import keep_history
 from kvhouse.planning.tree import HISTORY, read_tree
 from kvnode.client import Refused
 from kvnode.core.path import Path
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 
 pytestmark = pytest.mark.anyio
 

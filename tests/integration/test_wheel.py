@@ -69,7 +69,7 @@ def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
     }
     assert expected <= inside
     tools = {name.removeprefix("kvnode/testing/") for name in inside if name.startswith("kvnode/testing/")}
-    assert tools == {"__init__.py", "console.py", "inprocess.py", "processes.py", "served.py", "shrinking.py"}
+    assert tools == {"__init__.py", "console.py", "processes.py", "shrinking.py"}
     assert not [name for name in inside if "__pycache__" in name or name.endswith(".pyc")]
     assert {"kvnode/py.typed", "kvagents/py.typed", "kvnode/schema/node.schema.json"} <= inside
 

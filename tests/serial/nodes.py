@@ -12,7 +12,7 @@ import anyio
 from kvnode.building.service import run_node
 from kvnode.client import Client, NotFound, connect
 from kvnode.node.config.load import load
-from kvnode.testing.inprocess import WAIT_S
+from tests.harness.inprocess import WAIT_S
 
 
 @asynccontextmanager

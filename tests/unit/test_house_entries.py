@@ -61,8 +61,8 @@ from kvnode.model.sources import PartOf, Quality, Source
 from kvnode.security.last_use import place_of
 from kvnode.security.rights import rights_of
 from kvnode.testing.processes import NodeProcess
-from kvnode.testing.served import served_client
 from tests.agents.rules.house import House
+from tests.harness.served import served_client
 from tests.support.adopted import points_of
 from tests.support.live_agent import secured_node
 

@@ -8,8 +8,8 @@ from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.saved import restore
 from kvnode.client import Refused
 from kvnode.model.outcomes import Last
-from kvnode.testing.served import served_client
 from tests.agents.energy.heat.rigs import Desk
+from tests.harness.served import served_client
 from tests.unit.test_house_entries import at, values_in
 
 DAY, SAVED, RECORD = values_in("memories.jsonl").values()

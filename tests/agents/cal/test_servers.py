@@ -12,9 +12,9 @@ from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient
 from kvagents.framework.toolbox.origins import parse_allowed
-from kvnode.testing.inprocess import eventually
 from tests.agents.cal.samples import alarm, source
 from tests.agents.cal.servers import serving
+from tests.harness.inprocess import eventually
 from tests.support.live_agent import live_agent
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]

@@ -17,9 +17,9 @@ from kvagents.dbus.simulated import OVERRIDE, SETPOINT, Driver, private_daemon
 from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.framework.errors import Failed
 from kvagents.framework.supervision.connection import Lost
-from kvnode.testing.inprocess import eventually
 from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import PORTAL, mosquitto
+from tests.harness.inprocess import eventually
 from tests.support.live_agent import live_agent, secured_node
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration, pytest.mark.needs("dbus-daemon", "dbus-send", "mosquitto")]

@@ -36,11 +36,11 @@ from kvagents.knx.secure_sender import advance_sequence, routing_sender
 from kvagents.knx.simulated import Gateway, Installation
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import write_private
-from kvnode.testing.inprocess import eventually
 from tests.agents.knx.counterparts import Simulated
 from tests.agents.knx.test_points import ERROR, Wire, command, point, running, write
 from tests.agents.knx.test_project import HOUSE, project
 from tests.agents.knx.test_silence import quality
+from tests.harness.inprocess import eventually
 from tests.support.virtual_node import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -22,8 +22,8 @@ from kvagents.knx import bus
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.simulated import Gateway, lamps
-from kvnode.testing.inprocess import eventually
 from tests.agents.knx.counterparts import Simulated
+from tests.harness.inprocess import eventually
 from tests.support.cables import PulledCable
 from tests.support.commands import Result
 

@@ -14,9 +14,9 @@ from xknx.io import ConnectionConfig, ConnectionType, SecureConfig
 from kvagents.knx import secure_sender
 from kvagents.knx.bus import KnxConnection, connected
 from kvagents.knx.config import Bus
-from kvnode.testing.inprocess import eventually
 from tests.agents.knx.with_knxd import loopback_only
 from tests.agents.knx.with_routing import ADDRESS
+from tests.harness.inprocess import eventually
 
 
 async def main(keyring: str) -> None:

@@ -13,7 +13,7 @@ from kvagents.notify.access import ALLOWED, FILE, Access
 from kvagents.notify.config import Webhook
 from kvnode.client import Client, connect
 from kvnode.data.system.private_files import write_private
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 from tests.support.live_agent import secured_node
 
 pytestmark = pytest.mark.anyio

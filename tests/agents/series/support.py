@@ -22,8 +22,8 @@ from kvagents.framework.toolbox.origins import parse_allowed
 from kvagents.series.agent import Series, Timing
 from kvnode.client import Client, connect
 from kvnode.core.path import Path
-from kvnode.testing.served import served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.served import served_client
 
 T0 = 1_767_225_600 * SECOND
 """2026-01-01 00:00 UTC."""

@@ -22,11 +22,11 @@ from kvagents.series.tables import NEVER
 from kvnode.client import Client, KvError, connect
 from kvnode.core.path import Path
 from kvnode.model.sources import Source
-from kvnode.testing.inprocess import running_node
 from kvnode.testing.processes import NodeProcess
-from kvnode.testing.served import ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
 from tests.agents.series.support import T0, TEMP, errors, running, served, today, track, until, values
+from tests.harness.inprocess import running_node
+from tests.harness.served import ServedNode, served_client
 
 pytestmark = pytest.mark.integration
 CONFIG = "agent.series.house"

@@ -21,9 +21,9 @@ from kvnode.node.errors import StartError
 from kvnode.store.files import LOG_FILES
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_frames import PACKED
-from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, environment, free_port
 from kvnode.transport.address import Address
+from tests.harness.inprocess import WAIT_S, eventually
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]
@@ -249,7 +249,8 @@ async def test_a_node_in_a_sandbox_has_no_socket_outside_it(
 
 _UNTIL_READY = """
 import gc, os, signal
-from kvnode.node import service, settings
+from kvnode.building import service
+from kvnode.node.config.load import load
 
 class Out:
     def write(self, text):
@@ -260,7 +261,7 @@ class Out:
         pass
 
 flags = {"name": "a", "store": "memory", "listen": "127.0.0.1:0", "socket": "none"}
-assert service.main(settings.load(env={}, flags=flags), out=Out()) == 0
+assert service.main(load(env={}, flags=flags), out=Out()) == 0
 print(gc.get_freeze_count())
 """
 

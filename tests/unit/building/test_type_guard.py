@@ -6,9 +6,9 @@ import pytest
 
 from kvnode.client import Put, Refused, connect
 from kvnode.model.value_types import MAX_TYPES
-from kvnode.testing.inprocess import running_node
-from kvnode.testing.served import ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import running_node
+from tests.harness.served import ServedNode, served_client
 
 pytestmark = pytest.mark.anyio
 SMALL = {"pattern": "#", "max": 9}

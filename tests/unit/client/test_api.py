@@ -31,8 +31,8 @@ from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.node.clients.load import take_in
 from kvnode.node.config.load import leaves
-from kvnode.testing.inprocess import WAIT_S
-from kvnode.testing.served import ServedNode, served_client
+from tests.harness.inprocess import WAIT_S
+from tests.harness.served import ServedNode, served_client
 from tests.support.loops import anyio_backend
 from tests.support.strangers import version
 

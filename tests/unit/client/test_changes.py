@@ -15,8 +15,8 @@ from kvnode.codec.follow_messages import Changes
 from kvnode.core.path import Path, Pattern
 from kvnode.node.clients.changes import ChangesStream
 from kvnode.node.clients.limits import ClientLimits
-from kvnode.testing.inprocess import WAIT_S
-from kvnode.testing.served import served_client
+from tests.harness.inprocess import WAIT_S
+from tests.harness.served import served_client
 
 pytestmark = pytest.mark.anyio
 

@@ -7,8 +7,8 @@ import pytest
 
 from kvnode.client import Put, Refused, Unavailable, connect
 from kvnode.client.additions import AdditionQueue
-from kvnode.testing.served import served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.served import served_client
 from tests.unit.client.test_saved_watch import copy
 
 pytestmark = pytest.mark.anyio

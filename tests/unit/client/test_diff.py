@@ -19,9 +19,9 @@ from kvnode.core.path import ROOT, Path
 from kvnode.core.replica import Replica
 from kvnode.node.clients.admin import Inspector
 from kvnode.node.clients.load import take_in
-from kvnode.testing.inprocess import running_node
-from kvnode.testing.served import FAST, ServedNode
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import running_node
+from tests.harness.served import FAST, ServedNode
 from tests.support.strangers import version
 
 pytestmark = pytest.mark.anyio

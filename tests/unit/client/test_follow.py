@@ -12,9 +12,9 @@ import pytest
 from kvnode.client import Change, Client, EventItem, EventsLost, FollowStream, Put, Refused, Uptodate, connect
 from kvnode.codec import follow_messages
 from kvnode.core.path import Path
-from kvnode.testing.inprocess import WAIT_S, running_node
-from kvnode.testing.served import FAST, ScriptedNode, ServedNode, scripted
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, running_node
+from tests.harness.served import FAST, ScriptedNode, ServedNode, scripted
 
 pytestmark = pytest.mark.anyio
 

@@ -16,10 +16,10 @@ from kvnode.node.clients.gate import Gate
 from kvnode.node.diagnosis.findings import of_status
 from kvnode.node.driver import system_clock
 from kvnode.store.memory import MemoryDisk
-from kvnode.testing.inprocess import eventually, running_node
-from kvnode.testing.served import FAST, ServedNode
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import eventually, running_node
+from tests.harness.served import FAST, ServedNode
 from tests.unit.client.test_resume import also_on, pair
 
 pytestmark = pytest.mark.anyio

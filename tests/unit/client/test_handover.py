@@ -12,9 +12,9 @@ import pytest
 from kvnode.client import Client, EventItem, FollowStream, connect
 from kvnode.data.lateness import may_act
 from kvnode.node.clients.session import ClientSession
-from kvnode.testing.inprocess import WAIT_S, running_node
-from kvnode.testing.served import FAST, ServedNode
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, running_node
+from tests.harness.served import FAST, ServedNode
 from tests.unit.client.test_follow import read
 
 pytestmark = pytest.mark.anyio

@@ -18,7 +18,7 @@ from kvnode.core.path import Path, path_key
 from kvnode.core.ticks import Dot
 from kvnode.node.clients.history import MOST_ROWS
 from kvnode.node.upkeep.history_sweep import HISTORY_FULL, Swept, keep_swept, keep_within, sweep
-from kvnode.testing.served import ServedNode, served_client
+from tests.harness.served import ServedNode, served_client
 
 pytestmark = pytest.mark.anyio
 

@@ -12,8 +12,8 @@ import msgspec
 import pytest
 
 from kvnode.client import ABSENT, CasFailed, Client, LiveMirror, NotFound, Path, Put, Refused, sync
-from kvnode.testing.inprocess import eventually
-from kvnode.testing.served import served_client
+from tests.harness.inprocess import eventually
+from tests.harness.served import served_client
 from tests.unit.client.test_sync import served
 
 pytestmark = pytest.mark.anyio

@@ -14,9 +14,9 @@ import pytest
 from kvnode.client import ABSENT, Client, Closed, Put, Refused, Unavailable, Unfit, connect
 from kvnode.codec import client_messages as p
 from kvnode.core.path import Path, PathError
-from kvnode.testing.inprocess import eventually, running_node
-from kvnode.testing.served import FAST, ScriptedNode, ServedNode, scripted, served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import eventually, running_node
+from tests.harness.served import FAST, ScriptedNode, ServedNode, scripted, served_client
 
 pytestmark = pytest.mark.anyio
 

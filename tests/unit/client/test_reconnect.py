@@ -13,9 +13,9 @@ from trio.testing import MockClock
 
 from kvnode.client import Unavailable, connect
 from kvnode.client.options import Options
-from kvnode.testing.served import ScriptedNode, scripted
 from kvnode.transport.address import Address
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.served import ScriptedNode, scripted
 
 pytestmark = pytest.mark.trio
 

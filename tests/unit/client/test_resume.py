@@ -29,10 +29,10 @@ from kvnode.codec import client_messages as p
 from kvnode.core.entry import Body
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
-from kvnode.testing.inprocess import WAIT_S, eventually, running_node
-from kvnode.testing.served import FAST, ScriptedNode, ServedNode, scripted, served_client
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import WAIT_S, eventually, running_node
+from tests.harness.served import FAST, ScriptedNode, ServedNode, scripted, served_client
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -11,9 +11,9 @@ import pytest
 
 from kvnode.client import ABSENT, Change, Client, Gap, Put, Refused, Unavailable, Uptodate, connect, sync
 from kvnode.store.memory import MemoryDisk
-from kvnode.testing.inprocess import eventually, running_node
-from kvnode.testing.served import ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import eventually, running_node
+from tests.harness.served import ServedNode, served_client
 from tests.unit.client.test_sync import served
 
 FIXTURE = Path(__file__).parents[2] / "fixtures/watch-state-1/state.sql"

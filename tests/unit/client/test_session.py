@@ -28,13 +28,13 @@ from kvnode.client import (
 )
 from kvnode.codec import client_messages as p
 from kvnode.core.ticks import Dot
-from kvnode.testing.inprocess import WAIT_S, eventually
-from kvnode.testing.served import FAST, Script, ScriptedNode, scripted
 from kvnode.transport.address import Address
 from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport
+from tests.harness.inprocess import WAIT_S, eventually
+from tests.harness.served import FAST, Script, ScriptedNode, scripted
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -31,9 +31,9 @@ from kvnode.client import (
 )
 from kvnode.client.keywords import ConnectOptions
 from kvnode.client.sync import SyncClient
-from kvnode.testing.inprocess import WAIT_S, running_node
-from kvnode.testing.served import ServedNode
 from kvnode.transport.tcp import TcpTransport
+from tests.harness.inprocess import WAIT_S, running_node
+from tests.harness.served import ServedNode
 
 
 @asynccontextmanager

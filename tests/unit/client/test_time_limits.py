@@ -19,9 +19,9 @@ from kvnode.client.trust import Trust
 from kvnode.codec import client_messages as p
 from kvnode.core.ticks import Known
 from kvnode.security.keys import PrivateKey
-from kvnode.testing.served import scripted
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
+from tests.harness.served import scripted
 
 LIMIT_S = 2.0
 ARGUMENTS = {

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from kvnode.client import Refused
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 
 pytestmark = pytest.mark.anyio
 

@@ -9,8 +9,8 @@ from kvnode.client import ABSENT, OMITTED, Change, Put, Uptodate
 from kvnode.client.items import Reading, change_of
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import encode_part
-from kvnode.testing.inprocess import WAIT_S
-from kvnode.testing.served import served_client
+from tests.harness.inprocess import WAIT_S
+from tests.harness.served import served_client
 
 pytestmark = pytest.mark.anyio
 

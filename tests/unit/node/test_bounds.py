@@ -19,10 +19,10 @@ from kvnode.node import acks
 from kvnode.node.clients.memory_limit import MemoryLimit
 from kvnode.node.diagnosis.metrics import reasons_not_ready
 from kvnode.node.peers.liveness import LivenessLimits
-from kvnode.testing.inprocess import WAIT_S, eventually, running_node
-from kvnode.testing.served import FAST, ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import WAIT_S, eventually, running_node
+from tests.harness.served import FAST, ServedNode, served_client
 
 pytestmark = pytest.mark.anyio
 

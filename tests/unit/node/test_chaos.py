@@ -17,8 +17,8 @@ from kvnode.node.acks import AckLevel
 from kvnode.node.errors import AckTimeout, NodeError
 from kvnode.store.base import StoreIOError
 from kvnode.store.memory import MemoryDisk
-from kvnode.testing.inprocess import TestNode, eventually, running_node
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import TestNode, eventually, running_node
 
 pytestmark = pytest.mark.anyio
 

@@ -23,7 +23,7 @@ from kvnode.node.pending import PendingWrite
 from kvnode.node.writer import MERGE_ABOVE, merged
 from kvnode.store.base import StoreFull
 from kvnode.store.memory import MemoryStore
-from kvnode.testing.inprocess import WAIT_S, TestNode, eventually, running_node
+from tests.harness.inprocess import WAIT_S, TestNode, eventually, running_node
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -17,7 +17,7 @@ from kvnode.security.identity import Identity
 from kvnode.security.logins import new_token
 from kvnode.security.statements import GRANT, LOGIN, USER
 from kvnode.security.trustset import TrustSet
-from kvnode.testing.inprocess import WAIT_S
+from tests.harness.inprocess import WAIT_S
 from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
 from tests.unit.building.test_service import config, running
 

@@ -6,8 +6,8 @@ import pytest
 from kvnode.core.effects import Now
 from kvnode.node.driver import system_clock
 from kvnode.node.timer import NEVER, Alarm
-from kvnode.testing.inprocess import WAIT_S
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import WAIT_S
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -10,8 +10,8 @@ import pytest
 
 from kvnode.cli.processes.proxy import proxy
 from kvnode.core.entry import Siblings
-from kvnode.testing.inprocess import TestNode, eventually, running_node
 from kvnode.transport.tcp import TcpTransport
+from tests.harness.inprocess import TestNode, eventually, running_node
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -20,9 +20,9 @@ from kvnode.node.writer import Writer
 from kvnode.store.base import StoreError, StoreFull
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
-from kvnode.testing.inprocess import eventually
-from kvnode.testing.served import ScriptedNode, scripted, served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import eventually
+from tests.harness.served import ScriptedNode, scripted, served_client
 from tests.harness.store_bench import read_all
 
 pytestmark = pytest.mark.anyio

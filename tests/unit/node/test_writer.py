@@ -16,7 +16,7 @@ from kvnode.node.disk_speed import ALLOWED_S, SLOW_IN_A_ROW
 from kvnode.node.errors import Stopping
 from kvnode.node.writer import LINGER_S, MERGE_ABOVE, Writer
 from kvnode.store.base import StoreIOError
-from kvnode.testing.inprocess import eventually
+from tests.harness.inprocess import eventually
 from tests.support.loops import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -10,7 +10,7 @@ import pytest
 from anyio.abc import SocketAttribute, SocketStream
 
 from kvnode.cli.processes.proxy import Proxy, proxy
-from kvnode.testing.inprocess import WAIT_S, eventually
+from tests.harness.inprocess import WAIT_S, eventually
 
 pytestmark = pytest.mark.anyio
 

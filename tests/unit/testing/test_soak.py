@@ -15,7 +15,7 @@ import pytest
 from kvnode.core.entry import Version, body_of, encode_record, ordered
 from kvnode.core.path import Path as KvPath
 from kvnode.core.ticks import Dot, incarnation
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 from tests.harness.soak.__main__ import main
 from tests.harness.soak.measure import Counts, Files, Process, Row, counts_now, process_now
 from tests.harness.soak.run import SoakPlan, SoakReport, write_csv

@@ -10,7 +10,6 @@ import anyio
 import pytest
 from anyio.abc import SocketAttribute
 
-from kvnode.testing.inprocess import WAIT_S
 from kvnode.transport.address import Address
 from kvnode.transport.asyncio_stream import MAX_UNREAD_BYTES, AsyncioConnection, connection_over
 from kvnode.transport.base import running
@@ -19,6 +18,7 @@ from kvnode.transport.memory import MemoryStream, MemoryTransport, memory_pair
 from kvnode.transport.stream import StreamConnection
 from kvnode.transport.tcp import TcpTransport
 from kvnode.transport.wakeups import on_asyncio
+from tests.harness.inprocess import WAIT_S
 from tests.harness.transport_contract import echo, served
 
 pytestmark = pytest.mark.anyio

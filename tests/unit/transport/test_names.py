@@ -12,10 +12,10 @@ from typing import Any
 import anyio
 import pytest
 
-from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, environment
 from kvnode.transport import names
 from kvnode.transport.names import Unresolved, resolve, silence
+from tests.harness.inprocess import WAIT_S, eventually
 
 pytestmark = pytest.mark.anyio
 

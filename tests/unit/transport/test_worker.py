@@ -8,8 +8,8 @@ import anyio
 import anyio.lowlevel
 import pytest
 
-from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.transport.worker import Worker
+from tests.harness.inprocess import WAIT_S, eventually
 
 pytestmark = pytest.mark.anyio
 

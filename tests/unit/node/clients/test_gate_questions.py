@@ -9,7 +9,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.node.clients.gate import Gate
 from kvnode.node.clients.totals import TotalsTree
 from kvnode.security.rights import Rights, Rule
-from kvnode.testing.inprocess import TestNode
+from tests.harness.inprocess import TestNode
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 from tests.unit.test_stored_memories import values_in
 
 pytestmark = pytest.mark.anyio

@@ -18,8 +18,8 @@ from kvnode.core.ticks import Dot
 from kvnode.node.acks import AckLevel
 from kvnode.node.clients.quarantine import SetAside
 from kvnode.store.memory import MemoryDisk
-from kvnode.testing.inprocess import eventually, running_node
-from kvnode.testing.served import ServedNode, served_client
+from tests.harness.inprocess import eventually, running_node
+from tests.harness.served import ServedNode, served_client
 from tests.support.strangers import Z, version
 
 pytestmark = pytest.mark.anyio

@@ -13,7 +13,7 @@ from kvnode.core.path import Path
 from kvnode.node.clients import writes
 from kvnode.node.clients.open_streams import BATCH_ROWS, MAX_BATCH_MS
 from kvnode.node.upkeep.scrubber import suspects
-from kvnode.testing.inprocess import eventually
+from tests.harness.inprocess import eventually
 from tests.unit.node.clients.test_server import Raw, raw_client
 
 pytestmark = pytest.mark.anyio

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kvnode.node.clients.streams import MAX_EVENTS
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 
 pytestmark = pytest.mark.anyio
 

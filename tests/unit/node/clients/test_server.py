@@ -19,10 +19,10 @@ from kvnode.codec.values import pack
 from kvnode.core.path import Path, Pattern
 from kvnode.node.clients.limits import ClientLimits
 from kvnode.security.rights import Rights, Rule
-from kvnode.testing.inprocess import WAIT_S, eventually, running_node
-from kvnode.testing.served import ServedNode
 from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, eventually, running_node
+from tests.harness.served import ServedNode
 
 pytestmark = pytest.mark.anyio
 

@@ -16,8 +16,8 @@ from kvnode.client.outline import Branch
 from kvnode.codec import client_messages as p
 from kvnode.node.clients.totals import TotalsTree
 from kvnode.security.rights import Rights, Rule
-from kvnode.testing.inprocess import WAIT_S
-from kvnode.testing.served import served_client
+from tests.harness.inprocess import WAIT_S
+from tests.harness.served import served_client
 from tests.unit.node.clients.test_server import raw_client
 
 pytestmark = pytest.mark.anyio

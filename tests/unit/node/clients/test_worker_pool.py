@@ -5,8 +5,8 @@ import anyio.lowlevel
 import pytest
 
 from kvnode.node.clients.worker_pool import Jobs
-from kvnode.testing.inprocess import WAIT_S
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import WAIT_S
 
 pytestmark = pytest.mark.anyio
 

@@ -28,10 +28,10 @@ from kvnode.security.identity import Identity
 from kvnode.store.lock import FileLock
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_store import WalStore
-from kvnode.testing.inprocess import WAIT_S, TestNode, running_node
 from kvnode.testing.processes import free_port
 from kvnode.transport.address import Address, parse_address
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, TestNode, running_node
 
 pytestmark = pytest.mark.anyio
 

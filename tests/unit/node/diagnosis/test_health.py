@@ -13,8 +13,8 @@ from anyio.abc import SocketStream
 from kvnode.node.diagnosis import health
 from kvnode.node.diagnosis.health import MAX_CONNECTIONS, MAX_HEADER_BYTES, Probes, serve_health
 from kvnode.node.diagnosis.metrics import gauge
-from kvnode.testing.inprocess import WAIT_S
 from kvnode.transport.address import parse_address
+from tests.harness.inprocess import WAIT_S
 
 pytestmark = pytest.mark.anyio
 

@@ -10,8 +10,8 @@ import pytest
 from kvnode.core.ticks import incarnation
 from kvnode.node.membership import Membership
 from kvnode.node.peers.address_book import AddressBook
-from kvnode.testing.inprocess import TestNode
 from kvnode.transport.address import parse_address
+from tests.harness.inprocess import TestNode
 
 pytestmark = pytest.mark.anyio
 

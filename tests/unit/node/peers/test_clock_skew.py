@@ -7,10 +7,10 @@ from kvnode.core.effects import Now
 from kvnode.core.messages import Pong
 from kvnode.node.peers.clock_skew import Clocks
 from kvnode.node.peers.link import PeerLink
-from kvnode.testing.inprocess import WAIT_S
 from kvnode.transport.memory import memory_pair
 from kvnode.transport.stream import StreamConnection
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import WAIT_S
 
 pytestmark = pytest.mark.anyio
 

@@ -16,12 +16,12 @@ from kvnode.core.messages import Hello, Ping
 from kvnode.node import acks
 from kvnode.node.acks import AckLevel
 from kvnode.store.base import StoreFull
-from kvnode.testing.inprocess import FAST_DIAL, FAST_LIVENESS, WAIT_S, TestNode, eventually, running_node
 from kvnode.transport.address import Address
 from kvnode.transport.connection import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.stream import StreamConnection
 from kvnode.transport.tcp import TcpTransport
+from tests.harness.inprocess import FAST_DIAL, FAST_LIVENESS, WAIT_S, TestNode, eventually, running_node
 
 pytestmark = pytest.mark.anyio
 

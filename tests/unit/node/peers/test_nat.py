@@ -12,10 +12,10 @@ from kvnode.node.diagnosis.findings import of_peers
 from kvnode.node.peers.dial import DialLimits
 from kvnode.node.peers.liveness import LivenessLimits
 from kvnode.node.peers.nat import NatDetector, seen_at_feature
-from kvnode.testing.inprocess import TestNode, running_node
 from kvnode.transport.address import Address
 from kvnode.transport.connection import DialFailed
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import TestNode, running_node
 from tests.support.virtual_node import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -25,11 +25,11 @@ from kvnode.node.peers.manager import Peers
 from kvnode.security.codes import RECOVERY_BYTES
 from kvnode.security.identity import Identity
 from kvnode.security.statements import NODE, SETTING
-from kvnode.testing import inprocess
-from kvnode.testing.inprocess import TestNode, running_node
 from kvnode.transport.address import Address, parse_address
 from kvnode.transport.connection import ConnectionClosed, DialFailed
 from kvnode.transport.memory import MemoryTransport
+from tests.harness import inprocess
+from tests.harness.inprocess import TestNode, running_node
 from tests.support.virtual_node import anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -23,9 +23,9 @@ from kvnode.node.clients.load import take_in
 from kvnode.node.peers import verify
 from kvnode.node.peers.link import PeerLink
 from kvnode.store.base import StoreFull
-from kvnode.testing.inprocess import WAIT_S, eventually, running_node
-from kvnode.testing.served import FAST, ServedNode
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, eventually, running_node
+from tests.harness.served import FAST, ServedNode
 from tests.support.strangers import version
 
 pytestmark = pytest.mark.anyio

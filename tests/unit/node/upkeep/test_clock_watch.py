@@ -17,7 +17,7 @@ from kvnode.core.path import Path
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.startup import listening, opened
 from kvnode.node.upkeep import clock_watch, error_records, history_sweep
-from kvnode.testing.inprocess import WAIT_S, eventually
+from tests.harness.inprocess import WAIT_S, eventually
 from tests.support.clocks import DAY_S, HOUR_S, START_S, YEAR_S, Machine
 
 pytestmark = pytest.mark.anyio

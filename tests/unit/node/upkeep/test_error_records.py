@@ -19,8 +19,8 @@ from kvnode.node.upkeep import error_records
 from kvnode.node.upkeep.error_records import Troubles
 from kvnode.store.base import StoreFull
 from kvnode.store.memory import MemoryDisk
-from kvnode.testing.inprocess import TestNode, eventually, running_node
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import TestNode, eventually, running_node
 
 pytestmark = pytest.mark.anyio
 

@@ -15,9 +15,9 @@ from kvnode.core.messages import Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, name_of
 from kvnode.node.upkeep.leases import AGAIN_MS, AUTHOR, GRACE_MS, Leases, keep_leases
-from kvnode.testing.inprocess import WAIT_S, running_node
-from kvnode.testing.served import FAST, ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import WAIT_S, running_node
+from tests.harness.served import FAST, ServedNode, served_client
 from tests.support.replicas import Net, enc, linked
 
 YEAR_MS = 365 * 86_400_000

@@ -8,9 +8,9 @@ import pytest
 from kvnode.data.system.memory import fullest_group
 from kvnode.node.upkeep import memory_watch
 from kvnode.node.upkeep.memory_watch import LOW_MEMORY, watch_memory
-from kvnode.testing.inprocess import eventually
-from kvnode.testing.served import served_client
 from kvnode.transport.tasks import background_tasks
+from tests.harness.inprocess import eventually
+from tests.harness.served import served_client
 
 MIB = 1 << 20
 UNIT = "sys/fs/cgroup/system.slice/kvnode.service"

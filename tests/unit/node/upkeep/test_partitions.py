@@ -23,9 +23,9 @@ from kvnode.node.upkeep.partitions import (
     changes_of,
     keep_partitions,
 )
-from kvnode.testing.inprocess import TestNode, eventually, running_node
-from kvnode.testing.served import ServedNode
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import TestNode, eventually, running_node
+from tests.harness.served import ServedNode
 from tests.support.replicas import Net, linked
 
 STEP_MS = 1_000

@@ -24,7 +24,7 @@ from kvnode.node.upkeep import scrubber
 from kvnode.node.upkeep.scrubber import Scrubber
 from kvnode.store.base import StoreDamaged, StoreFull
 from kvnode.store.sqlite import SqliteStore
-from kvnode.testing.inprocess import eventually
+from tests.harness.inprocess import eventually
 from tests.support.strangers import version
 
 pytestmark = pytest.mark.anyio

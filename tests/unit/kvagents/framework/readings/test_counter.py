@@ -16,9 +16,9 @@ from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.toolbox.counter import Counter, Counting, Totals
 from kvnode.core.path import Path
-from kvnode.testing.inprocess import running_node
-from kvnode.testing.served import ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
+from tests.harness.inprocess import running_node
+from tests.harness.served import ServedNode, served_client
 
 pytestmark = [pytest.mark.anyio, pytest.mark.parametrize("anyio_backend", ["asyncio"])]
 METER = Path.parse("home.meter")

@@ -4,7 +4,7 @@ import pytest
 
 from kvagents.framework.running.start_options import apply_options
 from kvnode.core.path import Path
-from kvnode.testing.served import served_client
+from tests.harness.served import served_client
 
 ROOT = Path.parse("agent.onewire.house")
 
