@@ -94,8 +94,10 @@ OBSTACLES = {
         rival({"rank": 1}),
     ],
     "the rule is paused for minutes": [Obstacle("change RULE {paused: '2027-03-01T12:04:00Z'}", "run 180 s")],
-    "the rule had another text until now": [Obstacle("entry RULE OTHER", "run 10 s\nentry RULE TEXT")],
-    "the rule did not exist until now": [Obstacle("delete RULE", "run 10 s\nentry RULE TEXT")],
+    "the rule had another text until now, or did not exist": [
+        Obstacle("entry RULE OTHER", "run 10 s\nentry RULE TEXT"),
+        Obstacle("delete RULE", "run 10 s\nentry RULE TEXT"),
+    ],
 }
 
 
