@@ -474,6 +474,13 @@ def test_a_clients_entry_keeps_its_first_stamp() -> None:
     assert (entry.since, entry.will.payload) == (7, b"offline")
 
 
+def test_a_status_says_which_points_are_disabled() -> None:
+    points = Points()
+    for path, value in values_in("disabled-point.jsonl").items():
+        points.take(path, value)
+    assert points.is_disabled(P("home.oven"))
+
+
 def test_the_expiry_of_a_live_message_and_of_a_will() -> None:
     author = authors_in("mqtt-expiry.jsonl")["mqtt.gate.open"]
     assert (expiry_of(author), delay_of(author), qos_of(author, 1), may_act(author)) == (5, 7.0, 2, False)

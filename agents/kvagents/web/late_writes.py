@@ -41,5 +41,6 @@ async def refuse_if_late(request: web.Request) -> None:
 
 def author_of(request: web.Request, user: str | None) -> str | None:
     """Return the author for a request's command, with its delay. None stands for that of the connection."""
-    author, age_s = request.query.get("author"), request.get(_AGE_S, 0.0)
+    author = request.query.get("author")
+    age_s = request.get(_AGE_S, 0.0)
     return author if age_s < PROMPT_S else delayed(author or user or "web", age_s)

@@ -105,13 +105,14 @@ class Profile:
 
     def needs_cause(self, value: Any) -> bool:
         """Return True if this value moves a door or unlocks one. It follows a command or an edge at once, or never."""
-        is_opening_press = self.kind in _PRESSED and self.lets_in(value)
-        return self.moves_once(value) or (self.kind == "lock" and value is not True) or is_opening_press
+        if self.kind in _PRESSED:
+            return self.lets_in(value)
+        return self.moves_once(value) or (self.kind == "lock" and value is not True)
 
     @property
     def has_door(self) -> bool:
         """True if some value :meth:`needs_cause`."""
-        return self.opens_a_way or self.kind == "lock" or (self.is_opener and self.kind in _PRESSED)
+        return self.is_opener if self.kind in _PRESSED else self.opens_a_way or self.kind == "lock"
 
     def lets_in(self, value: Any) -> bool:
         """Return True if this value may unlock, open or disarm an entrance."""

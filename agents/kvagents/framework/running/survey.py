@@ -59,7 +59,8 @@ class Survey:
             if off and not self.kinds[root].reads:
                 enabled = config.with_entries({path: {**config.own(path), "enabled": True} for path in off})
                 bindings = planned(self.kinds[root], enabled).points.values()
-                unplanned = {path: one for own in bindings for path, one in own.items() if path not in self.points}
+                sources = {path: source for points in bindings for path, source in points.items()}
+                unplanned = {path: source for path, source in sources.items() if path not in self.points}
                 disabled |= {path: unplanned[path] for path in disabled_points(config, unplanned, self.points.values())}
         return disabled
 

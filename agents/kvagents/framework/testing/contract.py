@@ -438,7 +438,8 @@ async def is_commanded_by_the_path_of_its_point(bench: OutputBench) -> None:
 async def sends_nothing_old_when_it_is_configured_again(bench: OutputBench) -> None:
     """An output that is disabled refuses commands. When it is back, or added again, its last command stays done."""
     bench.start_node()
-    src, root = Path.parse(bench.output["src"]), _below(ROOT, bench)
+    src = Path.parse(bench.output["src"])
+    root = _below(ROOT, bench)
     async with _running(bench, **bench.output), _client(bench) as kv:
         point = await _commanded_point(bench, kv)
         entries = await values_below(kv, root)

@@ -33,7 +33,7 @@ class Declarations:
     def __init__(self) -> None:
         self.sources: Final[dict[Path, Source]] = {}
         self._plan: Mapping[Path, Mapping[Path, Source]] = {}
-        self._config: Container[Path] = ()
+        self._config: Iterable[Path] = ()
         """The entries of the last plan. Not every point has one of its own."""
         self._planned: set[Path] = set()
         self._discovered: Final[set[Path]] = set()
@@ -84,7 +84,8 @@ class Declarations:
         entries = {source.config for source in planned}
         unplanned = {path: self.sources[path] for path in self.sources.keys() - self._planned}
         were_disabled = self.disabled
-        kept = {path: one for path, one in unplanned.items() if one.config in config or one.config not in self._config}
+        deleted = {entry for entry in self._config if entry not in config} if unplanned else set()
+        kept = {path: source for path, source in unplanned.items() if source.config not in deleted}
         self.disabled = disabled_points(config, kept, planned)
         self._config = config
         self._changed |= dict.fromkeys(were_disabled - self.disabled)  # another agent may have had them meanwhile

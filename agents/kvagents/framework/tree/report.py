@@ -450,7 +450,8 @@ class Report(Watcher):
 
     def take_disabled(self) -> list[Source]:
         """Return the points that the last plan has left disabled; before the first plan, those of the earlier run."""
-        earlier, self._earlier_status = self._earlier_status, None
+        earlier = self._earlier_status
+        self._earlier_status = None
         if earlier is not None:
             return list(filter(earlier.disables, self.points.sources.values()))
         return [self.points.sources[path] for path in self.points.disabled]

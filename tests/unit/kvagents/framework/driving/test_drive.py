@@ -135,6 +135,27 @@ async def test_an_unlock_that_waits_for_its_bus_is_discarded_at_its_deadline(que
         assert kv.at("@.commands.pump.t.set")["last"]["outcome"] == ("done" if done else "failed")
 
 
+async def test_an_unlock_that_a_gateway_confirms_slowly_is_judged_by_the_report_of_its_lock():
+    class Gateway(Pump):
+        async def run(self, path, spec, link):
+            self.feed = Feed(link, spec[0])
+            self.feed.tell(True)
+            await drive(link, spec[1], self.set, answer_s=3)
+
+        async def set(self, raw):
+            self.done.append(raw)
+            await anyio.sleep(30)
+
+    kv, lock = tree({"agent.pump.t": {"src": "set", "dest": "is", "kind": "lock"}}), Gateway()
+    async with running(kv, lock):
+        await anyio.sleep(20)
+        kv.put("set", False)
+        await anyio.sleep(14)
+        lock.feed.tell(False)
+        await anyio.sleep(120)
+        assert (lock.done, kv.at("@.commands.pump.t.set")["last"]["outcome"]) == ([False], "done")
+
+
 async def test_in_a_trial_the_state_is_read_and_nothing_is_sent():
     kv, pump = tree({"agent.pump.t": PUMP, "@.trial": True}), Pump(raw=1, is_readable=True)
     async with running(kv, pump):
