@@ -38,7 +38,7 @@ from kvagents.rules.model.state import Debt, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
 from kvhouse.upkeep import archive
 from kvnode.cli.trust.agent_keys import waiting_keys
-from kvnode.client import Reading, connect
+from kvnode.client import ABSENT, Reading, connect
 from kvnode.client.rows import decision_row
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
@@ -163,6 +163,8 @@ async def test_a_node_loads_the_dump_and_lists_its_holds(tmp_path):
     with NodeProcess("n", tmp_path) as node:
         node.kv("load", str(FOLDER / "dump.jsonl"))
         async with connect(node.address) as kv:
+            for path, value in (below(P("@.commands")) | below(P("@.holds"))).items():  # a load commands nothing
+                await kv.set(path, value, expect=ABSENT)
             assert {path: (await kv.get(path)).value for path in VALUES} == VALUES
             await kv.set("home.heating.mode", "off")
             holds = {(str(hold.path), hold.level, hold.value) for hold in await kv.holds()}

@@ -179,7 +179,8 @@ class _Planner:
             if self._usable(path):
                 self._entry(path)
         servers = dict(self._servers())
-        if not servers and not self._problems:
+        is_disabled = any(self._config.own(path).get("enabled") is False for path in self._config)
+        if not (servers or self._problems or is_disabled):
             self._reject(self._config.root, "there is nothing to read: give a dest, or entries for devices", "dest")
         return Plan(servers, tuple(self._problems))
 

@@ -313,7 +313,7 @@ export const judge = (path) => verdict(path).quality;
 const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
 
 /** True for a point whose entry is disabled in its agent. @param {string} path */
-export const isDisabled = (path) => !!live.judged(path)?.reason?.startsWith("it is disabled in the agent");
+export const isDisabled = (path) => /^it is disabled in the agent/.test(live.judged(path)?.reason ?? "");
 
 /**
  * Return the paths of a point's command, and of the record of its outcome.
