@@ -171,15 +171,15 @@ async def test_a_press_that_may_have_arrived_does_not_act_twice() -> None:
 
 @pytest.mark.parametrize(("seconds", "commands"), [(10, 1), (100, 0)])
 async def test_a_held_command_expires_but_a_value_does_not(seconds: int, commands: int) -> None:
-    gate = {"command_topic": "gate", "kind": "switch", "state": "home.gate", "src": True}
-    tree = VirtualNode({"agent.mqtt.house.gate": gate})
+    fan = {"command_topic": "fan", "kind": "switch", "state": "home.fan", "src": True}
+    tree = VirtualNode({"agent.mqtt.house.fan": fan})
     async with running(Mqtt(), tree), broker(tree) as parts:
         phone = Device(parts)
         await phone.says("kv/home/level", "1")
         async with outage(tree, "restart", seconds):
-            await phone.says("kv/home/gate", "ON")
+            await phone.says("kv/home/fan", "ON")
             await phone.says("kv/home/level", "2")
-        assert (len(tree.written("home.gate.set")), tree.at("home.level")) == (commands, 2)
+        assert (len(tree.written("home.fan.set")), tree.at("home.level")) == (commands, 2)
         assert ["it is a command" in error for error in tree.errors()] == [True] * (1 - commands)
 
 

@@ -90,6 +90,9 @@ def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
     tab.open().get_by_role("switch", name="Front").click()
     button(dialog, "Unlock").click()
     web.wait_for("home.front.lock.set", False)
+    tab.allow("409")
+    expect(page.locator(".toasts")).to_contain_text("nothing will be sent any more", timeout=30_000)
+    assert web.read("home.front.lock.set") is None
 
 
 def test_a_scene_that_opens_a_door_asks_first(tab, web):
