@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from kvagents.rules.model.running import UNKNOWN_FOR
+from kvagents.rules.engine.state_rules import LAPSE_AFTER
 from tests.failover.hall import BROKER, hall_with
 from tests.failover.lan import ADDRESS, Machine, expect_content_doctor, ip, until
 from tests.failover.tour import say, standing_of
@@ -23,7 +23,7 @@ def planned() -> None:
         for host in hall.hosts:
             (host.card / "house/more.yaml").write_text(json.dumps({"values": MORE_VALUES}))
         hall.start("--compact")
-        time.sleep(UNKNOWN_FOR.total_seconds())  # the reading is then older than a rule's grace
+        time.sleep(LAPSE_AFTER.total_seconds())  # the reading is then older than a rule's grace
         for lead in (attic, cellar, attic):
             lead.stop()
             hall.expect_no_change()

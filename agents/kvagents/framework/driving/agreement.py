@@ -12,9 +12,9 @@ from __future__ import annotations
 from typing import Any
 
 from kvagents.framework.driving import manual, request_slot, write_results
+from kvagents.framework.driving.classification import ECHO_S
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import DONE, SENT
@@ -47,7 +47,7 @@ def _answer(device: DeviceState, part: PartState, request: Target, command: Comm
 
 def accept_wall_switch(device: DeviceState, part: PartState, value: Any) -> None:
     """Count a wall switch that asks for the held value as a choice, unless the report may be an echo of a write."""
-    if device.safety.agrees(part, value) and device.now >= part.tried_at + SETTLE_S:
+    if device.safety.agrees(part, value) and device.now >= part.tried_at + ECHO_S:
         manual.choose_at_device(device, part)
         request_slot.replace_own_value(part, value)
         _follow_move(part)

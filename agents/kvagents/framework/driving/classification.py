@@ -12,14 +12,16 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Any, Final
 
-from kvagents.framework.driving.part.presence import SETTLE_S, Reach
+from kvagents.framework.driving.part.presence import Reach
 from kvagents.framework.driving.part.reports import ExpectedChange
-from kvagents.framework.driving.part.travel import Travel, is_closer, usual_s
+from kvagents.framework.driving.part.travel import MOTOR_START_S, Travel, is_closer, usual_s
 from kvagents.framework.driving.parts import PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.profiles import TIMEOUT_S, TRAVEL_S
 from kvnode.model.causes import Attribution
 
+ECHO_S: Final = 5.0
+"""For this long after a write, a report is attributed to that write, and not to a person."""
 GROUP_S: Final = 15.0
 """The time in which the members of a group report the group's new value. Members take turns on a slow bus."""
 _CLOSED: Final = 0
@@ -78,7 +80,7 @@ def _on_its_travel(part: PartState, now: float) -> Origin | None:
         return Origin.PROGRESS
     if (value - travel.end) * (travel.nearest - travel.end) < 0:  # it has passed the end
         return None
-    is_starting = not travel.has_moved and now < travel.begun + SETTLE_S
+    is_starting = not travel.has_moved and now < travel.begun + MOTOR_START_S
     is_pausing = travel.has_moved and profile.is_close(travel.nearest, value)
     if is_starting or is_pausing or is_closer(value, travel.nearest, travel.end):
         return Origin.PROGRESS
@@ -94,10 +96,10 @@ def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
     if _answers_earlier_write(part):
         return Origin.ANSWER
     if not (is_number(reports.value) and is_number(before) and is_number(reports.expected)):
-        return Origin.ANSWER if elapsed_s < max(SETTLE_S, profile.timeout_s) else None
+        return Origin.ANSWER if elapsed_s < max(ECHO_S, profile.timeout_s) else None
     if is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, profile.asleep_s):
         return Origin.PROGRESS
-    return Origin.ANSWER if elapsed_s < SETTLE_S or _is_being_searched(part, now) else None
+    return Origin.ANSWER if elapsed_s < ECHO_S or _is_being_searched(part, now) else None
 
 
 def _answers_earlier_write(part: PartState) -> bool:
@@ -138,7 +140,7 @@ def expect(part: PartState, value: Any, cause: Attribution, now: float) -> None:
     part.reports.on_write(value, travel, now)
     for other in part.others:
         implied = profile.power(value) if other is part.main else None
-        until = now + profile.duration_s(value) + SETTLE_S
+        until = now + profile.duration_s(value) + ECHO_S
         other.reports.on_part_write(ExpectedChange(until, implied, cause._replace(via=part.traits.src)))
 
 
@@ -180,4 +182,4 @@ def effect_of(write: SharedWrite, implied: Any, now: float) -> ExpectedChange:
     """Return the effect that a write to a group has on a member's part, or the other way round."""
     duration_s = write.traits.profile.duration_s(write.delivery.value)
     cause = None if write.cause is None else write.cause._replace(via=write.traits.src)
-    return ExpectedChange(now + duration_s + (SETTLE_S if implied is None else GROUP_S), implied, cause)
+    return ExpectedChange(now + duration_s + (ECHO_S if implied is None else GROUP_S), implied, cause)

@@ -30,7 +30,6 @@ from kvagents.framework.driving import attribution, ordering, verdicts
 from kvagents.framework.driving.classification import expect
 from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.commands import Command
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import Ask, Delivery, PartState, Phase, Write
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.driving.verdicts import SENT, UNANSWERED, Step, Verdict
@@ -39,8 +38,10 @@ from kvagents.framework.supervision.retry import RetryPolicy
 from kvnode.data.errors import Severity
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result
 
+FIRST_INSIST_S: Final = 5.0
+"""The first pause before a held value is written again to a device that defies it."""
 RESEND: Final = RetryPolicy(first_s=4.0)
-INSIST: Final = RetryPolicy(first_s=SETTLE_S, factor=2.0, longest_s=3600.0)
+INSIST: Final = RetryPolicy(first_s=FIRST_INSIST_S, factor=2.0, longest_s=3600.0)
 """The pauses after a write that has not had its effect, and the same for a device that defies a safety hold."""
 
 

@@ -11,16 +11,19 @@ thermostat's newest wish is granted.
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Final
 
 from kvagents.framework.driving import fail_safe, request_slot, wishes
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import DONE
 from kvnode.model.holds import DEVICE, MAX_HOLD_S
 from kvnode.model.outcomes import Outcome, Result, unmarked
+
+ONE_TOUCH_S: Final = 5.0
+"""Changes to different parts of a device within this time come from one touch."""
 
 
 def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:
@@ -63,7 +66,7 @@ def replace_by_command(device: DeviceState, part: PartState, delivery: Delivery)
 def choose_at_device(device: DeviceState, part: PartState) -> None:
     """Record a change at the device as a choice. One touch may change several parts, and is still one choice."""
     choice = device.choices.current
-    is_recent = choice.by == DEVICE and device.now < device.operated_at + SETTLE_S
+    is_recent = choice.by == DEVICE and device.now < device.operated_at + ONE_TOUCH_S
     is_same_touch = is_recent and device.operated_part is not part
     if not is_same_touch:
         device.operated_part = part

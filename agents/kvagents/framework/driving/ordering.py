@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import math
+from typing import Final
 
 from kvagents.framework.driving import power_cuts, slats
 from kvagents.framework.driving.part.binding import BindingPhase
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import PROTECTIVE
 from kvagents.framework.planning.profiles import STOP, TILT
+
+BINDING_START_S: Final = 5.0
+"""A write waits this long for another part of its device whose binding is starting."""
 
 
 def may_write_at(part: PartState, delivery: Delivery) -> float:
@@ -32,7 +35,7 @@ def may_write_at(part: PartState, delivery: Delivery) -> float:
         if other is part.main and is_untried and other.binding.is_caught_up:
             return math.inf
         if other.binding.phase is BindingPhase.STARTING:
-            at = max(at, other.binding.started_at + SETTLE_S)
+            at = max(at, other.binding.started_at + BINDING_START_S)
     if delivery.attempts and part.presence.reads_until < math.inf:
         return max(at, part.presence.reads_until)
     return at

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import math
+from typing import Final
 
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import Delivery, PartState, Phase
 from kvagents.framework.planning.profiles import TILT
 from kvnode.model.outcomes import ON_ITS_WAY
+
+TILTING_S: Final = 5.0
+"""A travel that begins this soon after a tilt has interrupted it."""
+AFTER_TRAVEL_S: Final = 5.0
+"""A tilt that waits for the motor stays valid for this long after the travel."""
 
 
 def may_tilt_at(tilt: PartState) -> float:
@@ -19,7 +24,7 @@ def may_tilt_at(tilt: PartState) -> float:
 
 def is_interrupted(tilt: PartState, last: Delivery, now: float) -> bool:
     """Return True if a travel that begins now undoes the last tilt, as when two wishes return after a hold."""
-    if tilt.traits.profile.name != TILT or now >= tilt.tried_at + SETTLE_S:
+    if tilt.traits.profile.name != TILT or now >= tilt.tried_at + TILTING_S:
         return False
     return last.target is tilt.slots.desired() and tilt.delivery in (None, last)
 
@@ -28,7 +33,7 @@ def postpone_tilt(part: PartState, delivery: Delivery, now: float) -> None:
     """Keep a tilt from expiring while it waits for the motor."""
     until = _travel_ends(part)
     if now < until and delivery.phase is Phase.DUE:
-        delivery.extend(until + SETTLE_S)
+        delivery.extend(until + AFTER_TRAVEL_S)
         if part.result(delivery.command) is None:
             part.answer(delivery.command, ON_ITS_WAY)
 

@@ -13,7 +13,6 @@ from dataclasses import replace
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.errors import Failed
@@ -23,6 +22,8 @@ from kvagents.framework.planning.profiles import TRAVEL_S, difference, is_rounde
 from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvnode.model.outcomes import Outcome, Result
 
+SAFETY_TIMEOUT_S: Final = 5.0
+"""A device that reports its state gets this long to confirm a safety write, unless it is a door."""
 DONE: Final = Result(Outcome.DONE)
 SENT: Final = Result(Outcome.SENT)
 UNANSWERED: Final = Result(Outcome.SENT, "the device has not reported its new state")
@@ -140,7 +141,7 @@ def wait_s(part: PartState, delivery: Delivery) -> float:
 def _timeout_s(part: PartState, delivery: Delivery) -> float:
     profile = part.traits.profile
     is_urgent = delivery.cause is Cause.SAFETY and part.reports.value is not None and not profile.is_door
-    return SETTLE_S if is_urgent else profile.timeout_s
+    return SAFETY_TIMEOUT_S if is_urgent else profile.timeout_s
 
 
 def grace_s(part: PartState, delivery: Delivery) -> float:

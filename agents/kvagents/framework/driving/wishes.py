@@ -20,7 +20,6 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
@@ -28,8 +27,10 @@ from kvnode.model.causes import Reason
 from kvnode.model.holds import DEVICE, MID_RUN
 from kvnode.model.outcomes import Outcome, Result
 
+AFTER_HOLD_S: Final = 5.0
+"""A wish that is granted this soon after a hold has ended gives that end as its reason."""
 BRIEF_READ_S: Final = 0.5
-"""After a start, an urgent wish waits this long for the device's state. Other wishes wait for ``parts.SETTLE_S``."""
+"""After a start, an urgent wish waits this long for the device's state. Other wishes wait for ``FIRST_READING_S``."""
 URGENT_FOR: Final = timedelta(seconds=10)
 """This covers a wish that was made during a takeover."""
 LATE: Final = timedelta(seconds=1)
@@ -107,7 +108,7 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
 
 def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
     """Put a wish in the request slot, which ends the choice and the contradicting requests of other parts."""
-    reason = Reason.HOLD_ENDED if device.now < device.freed_at + SETTLE_S else None
+    reason = Reason.HOLD_ENDED if device.now < device.freed_at + AFTER_HOLD_S else None
     is_due = not _was_delivered(part, wish)
     expires = math.inf
     if not part.traits.profile.needs_cause(wish.value):

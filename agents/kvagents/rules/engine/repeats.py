@@ -11,8 +11,11 @@ from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import gestures, loop_guard
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.facts import Facts, Unknown
-from kvagents.rules.model.running import UNKNOWN_FOR, GestureStart, Running
+from kvagents.rules.model.running import GestureStart, Running
 from kvagents.rules.model.state import PendingSteps
+
+LONGEST_BLIND_PAUSE: Final = timedelta(minutes=1)
+"""A repetition does not resume if its ``until`` has been unknown for longer than this."""
 
 
 class Repeats:
@@ -73,7 +76,7 @@ class Repeats:
             running.activation.on_unknown(now)
             return True
         if (unknown_since := running.activation.end_unknown()) is not None:
-            is_over |= now - unknown_since > UNKNOWN_FOR
+            is_over |= now - unknown_since > LONGEST_BLIND_PAUSE
             running.status.resolve()
         was_down = running.was_away and (now - repeat.due).total_seconds() > rule.late_s
         return not is_over and not was_down

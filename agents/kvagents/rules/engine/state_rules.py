@@ -28,11 +28,16 @@ from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.current_run import QUESTION, UNKNOWN_AGE
 from kvagents.rules.model.facts import Facts, Undecided, Unknown
 from kvagents.rules.model.gaps import Gaps
-from kvagents.rules.model.running import UNKNOWN_FOR, Running
+from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import CONDITION
 from kvagents.rules.model.status import MISSED
 from kvagents.rules.parsing.rule import Rule, Step, Write
 from kvnode.core.path import Path
+
+LAPSE_AFTER: Final = timedelta(minutes=1)
+"""The minimum time for which a rule stays active after its inputs become unknown."""
+LAPSE_RECHECK: Final = timedelta(minutes=1)
+"""A rule that puts off its lapse is evaluated again after this time."""
 
 
 class StateRules:
@@ -181,12 +186,12 @@ class StateRules:
             return
 
         unknown_since = running.activation.on_unknown(running.inputs_lost_at(self._facts, now))
-        ends_at = (state.delay_began_at or unknown_since) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
+        ends_at = (state.delay_began_at or unknown_since) + max(timedelta(seconds=rule.linger_s), LAPSE_AFTER)
         given_up = self._given_up(rule)
         if now < ends_at:
             running.wake_at(ends_at)
         elif QUESTION in running.run.given and not state.undo_values and not self._has_set(running, given_up):
-            running.wake_at(now + UNKNOWN_FOR)  # ending would only take the question away
+            running.wake_at(now + LAPSE_RECHECK)  # ending would only take the question away
         elif self._guard.may_run(running, now):
             running.activation.lapse()
             footprints.note_undoing(running, self._outputs, now)

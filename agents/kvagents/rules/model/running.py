@@ -25,8 +25,6 @@ from kvnode.core.path import Path
 from kvnode.model.outcomes import unmarked
 from kvnode.model.sources import Quality
 
-UNKNOWN_FOR: Final = timedelta(minutes=1)
-"""The minimum time for which a rule stays active after its inputs become unknown."""
 ON_TIME_S: Final = 5.0
 """A timer that fires within this time is not late."""
 UNSURE_FOR: Final = timedelta(minutes=1)

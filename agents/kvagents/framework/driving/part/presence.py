@@ -20,8 +20,10 @@ from typing import Final
 
 from kvnode.model.holds import Decision
 
-SETTLE_S: Final = 5.0
-"""For this long after a write or a return, a change at the device is not attributed to a person."""
+FIRST_READING_S: Final = 5.0
+"""After a binding has started, wishes and retries wait this long for the device's state."""
+RETURNING_S: Final = 5.0
+"""For this long after a device has come back, a difference counts as a lost value."""
 BOOT_S: Final = 300.0
 """After a power cut, a device that cannot announce its return gets this long for its first report."""
 
@@ -73,7 +75,7 @@ class Presence:
     def on_start(self, now: float, *, must_read: bool, may_be_outdated: bool) -> None:
         """Treat the next reading as a first reading, which is awaited if the part `must_read` before writing."""
         self.reading = FirstReading.AWAITED if must_read else FirstReading.MISSING
-        self.reads_until = now + SETTLE_S if must_read else math.inf
+        self.reads_until = now + FIRST_READING_S if must_read else math.inf
         self.may_be_outdated = may_be_outdated
 
     def on_power_cut(self, now: float, *, tells_absence: bool) -> None:
@@ -112,10 +114,10 @@ class Presence:
             self.reading = FirstReading.MISSING
 
     def on_back(self, now: float) -> None:
-        """Attribute a difference to the device's absence, for `SETTLE_S`."""
+        """Attribute a difference to the device's absence, for `RETURNING_S`."""
         self.reach = Reach.RETURNING
         self.away = None
-        self.returns_until = now + SETTLE_S
+        self.returns_until = now + RETURNING_S
 
     def end_return(self, now: float) -> bool:
         """Return True if the device has stayed silent, and must be assumed to have lost its value."""

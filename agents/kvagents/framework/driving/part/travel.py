@@ -6,9 +6,12 @@ import math
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.driving.part.presence import SETTLE_S
 from kvagents.framework.planning.profiles import TRAVEL_S, USUAL_TRAVEL_S, Profile
 
+MOTOR_START_S: Final = 5.0
+"""A motor may take this long to report its first movement."""
+_SHORTEST_TRAVEL_S: Final = 5.0
+"""No travel is estimated to take less than this."""
 _WHOLE_WAY: Final = 100
 _ANNOUNCE_S: Final = 10.0
 """Zigbee2MQTT reports the end once a motor has acknowledged the command, and waits this long for that."""
@@ -46,7 +49,7 @@ class Travel:
     def on_end_reported(self, now: float, profile: Profile) -> bool:
         """Return True if the motor has arrived. Zigbee2MQTT reports the end before a motor has even started."""
         if profile.is_door:  # a contact reports no steps
-            has_arrived = self.has_moved or now >= self.begun + SETTLE_S
+            has_arrived = self.has_moved or now >= self.begun + MOTOR_START_S
         else:  # the steps so far may be those of the last command
             is_next_step = self.has_moved and abs(self.end - self.nearest) <= self.step
             has_arrived = is_next_step or now >= self.begun + _ANNOUNCE_S
@@ -60,7 +63,7 @@ class Travel:
 def usual_s(start: Any, end: float) -> float:
     """Estimate the duration of a travel."""
     share = 1.0 if start is None else min(abs(end - start) / _WHOLE_WAY, 1.0)
-    return max(SETTLE_S, USUAL_TRAVEL_S * share)
+    return max(_SHORTEST_TRAVEL_S, USUAL_TRAVEL_S * share)
 
 
 def is_closer(value: float, before: float, end: float) -> bool:
