@@ -21,7 +21,7 @@ from bench.cluster import Cluster, until
 from bench.pauses import PauseMeter
 from kvnode.cli.benchmark.measures import BULK, FAST, LOAD_BATCH, Bench, Measure, Sizes
 from kvnode.cli.benchmark.store import KEYS, Store
-from kvnode.cli.benchmark.timing import SETTLE_S, Sample, Stopwatch, in_flight
+from kvnode.cli.benchmark.timing import DRAIN_S, Sample, Stopwatch, in_flight
 from kvnode.transport.tasks import background_tasks
 
 CUT_WRITES: Final = 10_000
@@ -55,7 +55,7 @@ async def clients(cluster: Cluster, sizes: Sizes, record: Record, measures: Sequ
     """Take the measures of few keys."""
     async with cluster.store(0) as near, cluster.store(-1) as far:
         await near.put_batch(range(KEYS))
-        await asyncio.sleep(SETTLE_S)
+        await asyncio.sleep(DRAIN_S)
         for measure in measures:
             record(measure.name, await measure.run(_bench(cluster, near, far, sizes)))
 
@@ -119,7 +119,7 @@ async def catch_up(cluster: Cluster, sizes: Sizes, record: Record) -> None:
         for meter in meters:
             tasks.start_soon(meter.run)
         record("catch-up", Sample(await cluster.until_holds(-1, count, count * POLL_S_PER_KEY), count))
-        await asyncio.sleep(SETTLE_S)
+        await asyncio.sleep(DRAIN_S)
     record("pause", Sample(1000 * max(meter.wall_s for meter in meters), count))
     if cluster.has_one_loop:
         record("pause-cpu", Sample(1000 * max(meter.cpu_s for meter in meters), count))

@@ -17,7 +17,7 @@ WANTED: Final = object()
 """Stands for any value that a hold or a rule may want at the time of the write. It never moves a door."""
 ANSWER_S: Final = 15.0
 """The longest time for which a person waits for an outcome."""
-SETTLE_S: Final = 5.0
+ECHO_S: Final = 5.0
 """For this long after a write, a wall switch need not count."""
 
 
@@ -257,7 +257,7 @@ def _of_change_at_device(output: Demands, move: Move) -> Iterator[Cause]:
 def _is_unnoticed(output: Demands, time: float) -> bool:
     faults = output.route.between(time, time + REACTION_S)
     is_away = any(_hides_wall_switch(output, fault) for fault in faults)
-    return is_away or any(0 <= time - write.time <= SETTLE_S for write in output.main.writes)
+    return is_away or any(0 <= time - write.time <= ECHO_S for write in output.main.writes)
 
 
 def _hides_wall_switch(output: Demands, fault: Fault) -> bool:

@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from .cause_laws import OUTPUTS, _fits
-from .causes import SETTLE_S, Cause, causes_of, is_confirmed
+from .causes import ECHO_S, Cause, causes_of, is_confirmed
 from .demands import Demands
 from .journal import Journal, Told
 from .laws import POLL_S, REACTION_S, ROUNDING_S, _channels
@@ -175,7 +175,7 @@ class _History:
         """A wall switch looks like the answer to a write that is still awaited."""
         true = set()
         for write in self._moves:
-            is_awaited = write in self._channel.ignored or move.time - write.time <= SETTLE_S + POLL_S
+            is_awaited = write in self._channel.ignored or move.time - write.time <= ECHO_S + POLL_S
             if write.cause == "agent" and write.time <= move.time and is_awaited:
                 true |= {UNKNOWN} | self._of_write(write, rule)
         return true

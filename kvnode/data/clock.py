@@ -36,7 +36,7 @@ SET_SINCE_S: Final = 1_735_689_600
 """2025-01-01. A wall clock that shows an earlier date was never set."""
 STEP_S: Final = 30.0
 """The smallest change of the wall clock that counts as a step."""
-SETTLE_S: Final = 3_600.0
+TRUST_AFTER_S: Final = 3_600.0
 """How long the wall clock must run without a step before it is trusted again."""
 GAP_S: Final = 86_400.0
 """The longest pause between two runs of a program that is believed at once."""
@@ -120,7 +120,7 @@ class StepDetector:
     run for `settle_s` without another step. Meanwhile, the earlier of the two is trusted.
     """
 
-    def __init__(self, wall: float, steady: float, *, step_s: float = STEP_S, settle_s: float = SETTLE_S) -> None:
+    def __init__(self, wall: float, steady: float, *, step_s: float = STEP_S, settle_s: float = TRUST_AFTER_S) -> None:
         self._step_s: Final = step_s
         self._settle_s: Final = settle_s
         self._offset = self._old_offset = wall - steady

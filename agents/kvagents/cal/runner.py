@@ -18,12 +18,11 @@ from kvagents.framework.toolbox.followed_clock import FollowedClock
 from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.clock import AWAITS_SERVER, CLOCK, LOOK_S, SYSTEM
-from kvnode.data.clock import SETTLE_S as DOUBT_S
+from kvnode.data.clock import AWAITS_SERVER, CLOCK, LOOK_S, SYSTEM, TRUST_AFTER_S
 from kvnode.data.errors import Severity
 from kvnode.model.sources import Quality
 
-SETTLE_S: Final = 0.1
+AFTER_WRITE_S: Final = 0.1
 """The pause after a write. It bounds the traffic while two instances disagree after a partition."""
 BEHIND: Final = timedelta(minutes=2)
 """A clock that starts this far before the calendar's own last write is taken to be wrong."""
@@ -88,7 +87,7 @@ class Runner:
             self._report_wait(AWAITS_SERVER)
             await SYSTEM.wait(anyio.Event(), LOOK_S)
         top = self._calendar.dest
-        give_up = SYSTEM.steady() + DOUBT_S
+        give_up = SYSTEM.steady() + TRUST_AFTER_S
         times = [one.time for path, one in self._tree.entries.items() if path.is_below(top)]
         while not SYSTEM.is_set() or (times and self._link.wall() + BEHIND < max(times) and SYSTEM.steady() < give_up):
             reason = "the clock is behind the calendar's last change" if SYSTEM.is_set() else SYSTEM.doubt()
@@ -194,7 +193,7 @@ class Runner:
         writes |= tree.differing({calendar.at("now"): running, calendar.at("next"): upcoming})
         if writes:
             await tree.write(writes)
-            await anyio.sleep(SETTLE_S)
+            await anyio.sleep(AFTER_WRITE_S)
         self._link.reporter.trust(self._link.path)
         return min((time for event in ordered for time in (event.start, event.end) if time > now), default=None)
 

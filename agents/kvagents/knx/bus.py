@@ -62,7 +62,7 @@ LOOKS: Final = 3
 """A gateway that misses this many heartbeats is lost. UDP reports no disconnect, and xknx would wait over a minute."""
 GAP_S: Final = 2.0
 """A gateway drops a tunnel that does not acknowledge a telegram within this time."""
-SETTLE_S: Final = 4.5
+APART_AFTER_CUT_S: Final = 4.5
 """Hosts can be apart for this long after the start of a much shorter cut, because TCP doubles its pauses."""
 DOUBT_S: Final = 12.0
 """This long after the start of a cut, the agent has either kept the lead or left its tunnel."""
@@ -410,7 +410,7 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
                 yield connection
                 tasks.cancel_scope.cancel()
         except* Lost:
-            if (wait_s := SETTLE_S - connection.since_cut_s()) > 0 and not connection.is_outdated():
+            if (wait_s := APART_AFTER_CUT_S - connection.since_cut_s()) > 0 and not connection.is_outdated():
                 await anyio.sleep(wait_s)  # with a new tunnel at once, two leads would both act on a press
             raise
     finally:

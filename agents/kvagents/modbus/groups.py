@@ -26,7 +26,7 @@ from kvagents.modbus.reads import Reads
 from kvagents.modbus.registers import Register, Table, ValueProblem
 from kvagents.modbus.writes import evaluate, overlap, write_words
 
-SETTLE_S: Final = 1.0
+REWRITE_PAUSE_S: Final = 1.0
 """For this long after a write, the same commands are not written again."""
 CONTESTED_FOR_S: Final = 40.0
 
@@ -207,7 +207,7 @@ class GroupDriver:
         async with self._lock:
             commands = dict(self._commands)
             is_released = all(one is None for one in commands.values())
-            has_settled = anyio.current_time() >= self._written_at + SETTLE_S
+            has_settled = anyio.current_time() >= self._written_at + REWRITE_PAUSE_S
             if commands == self._applied and (is_released or not has_settled):
                 return  # a released device is left to whatever else controls it
             values = await self._values_for_write()

@@ -55,8 +55,7 @@ from kvagents.notify.troubles import WATCHED, Trouble, Troubles
 from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
 from kvnode.client.house import house_zone, read_wording
 from kvnode.core.path import Path, Pattern
-from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
-from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
+from kvnode.data.clock import CLOCK, GAP_S, SYSTEM, TRUST_AFTER_S
 from kvnode.data.errors import Severity
 from kvnode.model.effects import ANSWER, INBOX
 from kvnode.model.literals import MISFIT
@@ -71,7 +70,7 @@ CHECK_S: Final = 10.0
 """How often the clock is checked for errors that have lasted, and for the end of quiet hours."""
 STANDSTILL_S: Final = 60.0
 """A longer pause between two checks means that the host was suspended, or the process stopped."""
-SETTLE_S: Final = 0.2
+IDLE_PAUSE_S: Final = 0.2
 """The pause between two idle rounds, so that a flood of events causes few writes."""
 LANGUAGE_S: Final = 1.0
 """A message waits this long for a node that hangs, and then goes in the language that was last known."""
@@ -173,7 +172,7 @@ class _Sender:
         self._checked_at = SYSTEM.steady()
         stored = (*self._outbox.ledger.queue, *self._outbox.ledger.deferred)
         is_long_ago = any((link.wall() - message.time).total_seconds() > GAP_S for message in stored)
-        self._clock_sure_at: Final = SYSTEM.steady() + (CLOCK_SETTLES_S if is_long_ago else 0)
+        self._clock_sure_at: Final = SYSTEM.steady() + (TRUST_AFTER_S if is_long_ago else 0)
         """A long pause looks like a start in a wrong year, so stored messages do not expire before this time."""
         self._heard_before: Final = dict(self._outbox.ledger.heard)
         self._heard: Final[deque[tuple[str, int]]] = deque(maxlen=MAX_REMEMBERED)
@@ -351,7 +350,7 @@ class _Sender:
                     with anyio.CancelScope() as self._delivery:
                         await self._resend()
                     return
-        await anyio.sleep(SETTLE_S)
+        await anyio.sleep(IDLE_PAUSE_S)
         with anyio.move_on_after(wait_s if 0 < wait_s < CHECK_S else CHECK_S):
             await self._wake.wait()
 

@@ -22,7 +22,7 @@ from kvsat.board.protocol import MSG_CONTROL, MSG_PING, PROTOCOL
 UPDATE: Final = "@update"
 """Errors about updates are recorded below the board, where they do not mark its values as lost."""
 HEAP_EVERY_S: Final = 600.0
-SETTLE_S: Final = 0.2
+CONFIG_DELAY_S: Final = 0.2
 """The delay before a configuration is sent, so that entries written together cause one restart."""
 _NOT_CRASHES: Final = ("power", "wifi", "no host", "interrupt")
 """Reasons for a start that say nothing about why a board is in safe mode."""
@@ -130,7 +130,7 @@ class Online:
         is_acceptable = rejected != label and not conflict
         if file and is_acceptable and not hello.restarting:
             async with self._updating:
-                await anyio.sleep(SETTLE_S)
+                await anyio.sleep(CONFIG_DELAY_S)
                 try:
                     await stage(self._session, "config", file)
                     await self._restart("try", "config", label)

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from kvhouse.testing.journal import Journal, Look
 from kvhouse.testing.wiring import Channel, Move
 
-SETTLE_S: Final = 20.0
+RECOVERY_S: Final = 20.0
 """The time that a house gets after its fault has healed."""
 SLACK_S: Final = 50.0
 """One house may be ahead of the other by this much, since a fault can keep an input from the rules for a while."""
@@ -108,7 +108,7 @@ def _accepted(hurt: Channel, period: Period, looks: Sequence[Look], exceptions: 
 
 def _is_reported(output: Channel, period: Period, looks: Sequence[Look], *, by_expiry: bool = True) -> bool:
     """Return True if an error for an output, or for a whole run, is still open when the house has long recovered."""
-    later = [look for look in looks if period.healed + SETTLE_S <= look.time <= period.end]
+    later = [look for look in looks if period.healed + RECOVERY_S <= look.time <= period.end]
     for text in later[0].errors.values() if later else ():
         if text.startswith("stale_command: ") and not by_expiry:
             continue
@@ -119,7 +119,7 @@ def _is_reported(output: Channel, period: Period, looks: Sequence[Look], *, by_e
 
 
 def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Collection[object]) -> Iterator[str]:
-    start = period.healed + SETTLE_S
+    start = period.healed + RECOVERY_S
     changes = sorted(move.time for move in (*sound.moves, *hurt.moves) if start < move.time < period.end)
     since = None
     for time, until in pairwise([start, *changes, period.end]):
@@ -142,7 +142,7 @@ def _without_blind_moves(hurt: Channel, periods: Sequence[Period], looks: Sequen
         moves = [move for move in moves if move.cause != "power" or _fault_at(move.time, periods) is None]
     for period in periods:
         if period.is_blind or period.lacks_sensors:
-            blind = [move for move in moves if period.begin <= move.time <= period.healed + SETTLE_S]
+            blind = [move for move in moves if period.begin <= move.time <= period.healed + RECOVERY_S]
             blind_until = _lacks_readings_until(period, looks)
             moves = [move for move in moves if move not in blind[:-1] or move.time >= blind_until]
     return _targets(replace(hurt, moves=moves), periods[-1].end)
@@ -150,7 +150,7 @@ def _without_blind_moves(hurt: Channel, periods: Sequence[Period], looks: Sequen
 
 def _lacks_readings_until(period: Period, looks: Sequence[Look]) -> float:
     """Return the last time at which a reading was seen to be still missing, as its agent waits between attempts."""
-    settling = [look for look in looks if period.healed <= look.time < period.healed + SETTLE_S]
+    settling = [look for look in looks if period.healed <= look.time < period.healed + RECOVERY_S]
     return max((look.time for look in settling if look.fresh < settling[-1].fresh), default=period.healed)
 
 
@@ -175,7 +175,7 @@ def _fault_at(time: float, periods: Sequence[Period]) -> Period | None:
 
 def _blind_fault_before(time: float, periods: Sequence[Period]) -> Period | None:
     """Return the fault after which a host cannot yet be sure of what the other has done."""
-    return next((period for period in periods if period.is_blind and 0 <= time - period.healed <= SETTLE_S), None)
+    return next((period for period in periods if period.is_blind and 0 <= time - period.healed <= RECOVERY_S), None)
 
 
 def _may_wait(output: Channel, due: Move, fault: Period, exceptions: Exceptions) -> bool:

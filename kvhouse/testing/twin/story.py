@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, Self
 from kvnode.data.text.times import parse_duration
 
 from .faults import Fault
-from .law import SETTLE_S, SLACK_S, Exceptions, Period
+from .law import RECOVERY_S, SLACK_S, Exceptions, Period
 
 STANDBY: Final = "standby"
 CABIN: Final = "cabin"
@@ -22,7 +22,7 @@ LEAD_IN_S: Final = 20.0
 """The time before a gap, in which a fault across an input begins."""
 SHORT_FAULT_S: Final = 60.0
 """All faults up to this length share one twin."""
-WATCH_S: Final = SETTLE_S + SLACK_S + 5
+WATCH_S: Final = RECOVERY_S + SLACK_S + 5
 CHECK_S: Final = 6.0
 """A check separates two inputs by this long, so that a polled device is read in between."""
 _EXCEPTIONS: Final = ("# may rest:", "# may close late:", "# computed:", "# timed:", "# may come twice:")
@@ -111,7 +111,7 @@ class Story(NamedTuple):
             gaps = [gap for gap in gaps if not self.beats[gap].replaced]
         with_devices = self._replace(lead=CABIN) if fault.site else self
         faulty = with_devices._inputs(
-            times, gaps, self._named(fault.desk), heals_s + SETTLE_S if fault.is_deaf else 0.0
+            times, gaps, self._named(fault.desk), heals_s + RECOVERY_S if fault.is_deaf else 0.0
         )
         periods = []
         for gap, next_gap in zip_longest(gaps, gaps[1:]):
@@ -119,7 +119,7 @@ class Story(NamedTuple):
             end = times[-1] if next_gap is None else times[next_gap] + max(begins_s, 0)
             faulty.append((times[gap] + max(heals_s, SHORT_FAULT_S) + WATCH_S - 1, "look"))
             if fault.has_step("{sensors}"):  # to see when their agent has found them again
-                faulty += [(times[gap] + heals_s + after_s, "look") for after_s in range(int(SETTLE_S))]
+                faulty += [(times[gap] + heals_s + after_s, "look") for after_s in range(int(RECOVERY_S))]
             periods.append(
                 Period(
                     begin=times[gap] + begins_s,

@@ -10,7 +10,7 @@ from typing import Final
 import anyio
 
 from .store import BATCH, KEYS, Store
-from .timing import SETTLE_S, Sample, Stopwatch, in_flight, median_ms
+from .timing import DRAIN_S, Sample, Stopwatch, in_flight, median_ms
 
 IN_FLIGHT: Final = 64
 BATCHES_IN_FLIGHT: Final = 8
@@ -164,7 +164,7 @@ async def load(bench: Bench) -> Sample:
 async def _prepare(bench: Bench) -> None:
     """Write all keys and let the resulting work finish."""
     await _fill(bench.near, KEYS)
-    await anyio.sleep(SETTLE_S)
+    await anyio.sleep(DRAIN_S)
 
 
 async def _fill(store: Store, count: int) -> None:

@@ -16,7 +16,7 @@ import anyio
 
 _CPU_CLOCK: Final = 2
 """The kernel's CPUCLOCK_SCHED, which goes in the lowest bits of a clock ID."""
-SETTLE_S: Final = 0.2
+DRAIN_S: Final = 0.2
 """The pause after preparations, and after the last operation. Servers' CPU time during the latter is counted."""
 
 
@@ -61,7 +61,7 @@ class Stopwatch:
     async def sample(self, value: float, operations: int) -> Sample:
         """Wait for the processes to settle, and return the measurement."""
         after = self._read()["client"]
-        await anyio.sleep(SETTLE_S)
+        await anyio.sleep(DRAIN_S)
         used = self._read() | {"client": after}
         return Sample(value, operations, {k: (used[k] - self._before[k]) / operations * 1e6 for k in used})
 

@@ -35,7 +35,7 @@ REST_S: Final = 3600.0
 """The pause between rounds. It also precedes the first round, since loading has just checked everything."""
 LOOKS: Final = 5
 """The number of rechecks for a mismatch that keeps changing. After that, it waits for the next round."""
-SETTLE_S: Final = 0.2
+RECHECK_PAUSE_S: Final = 0.2
 """The pause between rechecks."""
 
 Fault = Literal["sound", "store", "memory"]
@@ -101,7 +101,7 @@ class Scrubber:
             if quiet and not store.pending and tree.holds(key, siblings):
                 await self._repair(key, stored)
                 return
-            await anyio.sleep(SETTLE_S)
+            await anyio.sleep(RECHECK_PAUSE_S)
 
     async def _repair(self, key: bytes, stored: Stored) -> None:
         """Handle a mismatch. No write is pending, so any difference is damage."""

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 
 from kvnode.data.clock import (
     GAP_S,
-    SETTLE_S,
     STEP_S,
     SYSTEM,
+    TRUST_AFTER_S,
     Clock,
     StepDetector,
     running_on,
@@ -36,15 +36,15 @@ def test_an_even_clock_and_a_small_correction_are_trusted() -> None:
 def test_a_step_forward_is_trusted_once_it_has_lasted() -> None:
     steps = StepDetector(START_S, 0)
     assert steps.observe(START_S + YEAR_S, 0) == YEAR_S
-    assert steps.trusted(START_S + YEAR_S + SETTLE_S - 1, SETTLE_S - 1) == START_S + SETTLE_S - 1
-    assert steps.trusted(START_S + YEAR_S + SETTLE_S, SETTLE_S) == START_S + YEAR_S + SETTLE_S
+    assert steps.trusted(START_S + YEAR_S + TRUST_AFTER_S - 1, TRUST_AFTER_S - 1) == START_S + TRUST_AFTER_S - 1
+    assert steps.trusted(START_S + YEAR_S + TRUST_AFTER_S, TRUST_AFTER_S) == START_S + YEAR_S + TRUST_AFTER_S
 
 
 def test_another_step_starts_the_wait_again() -> None:
     steps = StepDetector(START_S, 0)
     steps.observe(START_S + YEAR_S, 0)
-    assert steps.trusted(START_S + DAY_S + SETTLE_S, SETTLE_S) == START_S + SETTLE_S
-    assert steps.settles_at == 2 * SETTLE_S
+    assert steps.trusted(START_S + DAY_S + TRUST_AFTER_S, TRUST_AFTER_S) == START_S + TRUST_AFTER_S
+    assert steps.settles_at == 2 * TRUST_AFTER_S
 
 
 @pytest.mark.parametrize("error_s", [YEAR_S, -YEAR_S])
@@ -116,7 +116,7 @@ async def test_system_reads_the_clock_of_the_running_task() -> None:
         assert (round(SYSTEM.stepped()), SYSTEM.is_set()) == (START_S, True)
         assert SYSTEM.trusted() < DAY_S
         assert SYSTEM.doubt() == "the clock has jumped within the last hour"
-        machine.suspend(SETTLE_S)
+        machine.suspend(TRUST_AFTER_S)
         assert SYSTEM.trusted() > START_S
         assert SYSTEM.doubt() is None
     assert SYSTEM.now().year == datetime.now(UTC).year

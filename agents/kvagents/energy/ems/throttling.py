@@ -19,7 +19,7 @@ PROBE_W: Final = 200.0
 STEP_W: Final = 500.0
 TOLERANCE: Final = 0.02
 """A share of the peak power. Inverters take their limit in whole percent."""
-SETTLE_S: Final = 60.0
+PV_FOLLOWS_S: Final = 60.0
 """The time that PV may take to follow a consumer, through a slow meter and its own limit."""
 REST_S: Final = 240.0
 """Once PV has fallen short, its reading counts as all there is for this long."""
@@ -44,7 +44,7 @@ class Probe:
         if may_be_throttled and not is_short and now - self._failed_at >= REST_S:
             self._throttled_at = now
         was_on = self._is_on
-        self._is_on = now - self._throttled_at < SETTLE_S
+        self._is_on = now - self._throttled_at < PV_FOLLOWS_S
         if was_on and not self._is_on and is_short:
             self._failed_at = now
         return self._is_on
@@ -111,6 +111,6 @@ class SunForHeat:
         if self._is_offered and short_s >= HEAT_SHORT_S:
             self._is_offered = False
             self._withdrawn_at = now.now
-        elif enough_s >= SETTLE_S and now.now - self._withdrawn_at >= HEAT_PAUSE_S:
+        elif enough_s >= PV_FOLLOWS_S and now.now - self._withdrawn_at >= HEAT_PAUSE_S:
             self._is_offered = True
         return self._is_offered and now.mode != "off"

@@ -25,7 +25,7 @@ from kvnode.core.path import Path
 log = logging.getLogger(__name__)
 
 EXAMPLE: Final = '{"site": "agent.ems.home", "place": [50.1, 8.7], "buy": 0.32, "sell": 0.08}'
-SETTLE_S: Final = 15.0
+PLAN_DELAY_S: Final = 15.0
 """A quarter hour is planned this long after its start, when ``ems`` has reported the one before."""
 POLL_S: Final = 5.0
 RETRY_S: Final = 60.0
@@ -88,7 +88,7 @@ def _triggers(settings: ScheduleSettings, image: Image, wall: float) -> list[Any
     """The values that trigger a new plan when they change."""
     needs = [image.last(part.key("need")) for part in settings.site.parts]
     return [
-        (wall - SETTLE_S) // QUARTER_S,
+        (wall - PLAN_DELAY_S) // QUARTER_S,
         settings.site.soc(image) is None,
         [image.last(name) for series in settings.paths if series != "temperature" for name in settings.inputs(series)],
         [(need.get("by"), need.get("started")) for need in needs if isinstance(need, dict)],

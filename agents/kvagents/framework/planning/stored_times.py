@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from kvnode.data.clock import SET_SINCE_S, SETTLE_S
+from kvnode.data.clock import SET_SINCE_S, TRUST_AFTER_S
 
 FIRST_DATE: Final = datetime.fromtimestamp(SET_SINCE_S, UTC)
 
@@ -65,7 +65,7 @@ class StoredTimes:
         self._started = None
         self._stored = {}
         if started is not None and size > timedelta():
-            is_soon = now - size - started < timedelta(seconds=SETTLE_S)
+            is_soon = now - size - started < timedelta(seconds=TRUST_AFTER_S)
             if is_soon or started < FIRST_DATE:
                 return ClockStep(size, now, started, stored)
         return ClockStep(size, now, None, {})

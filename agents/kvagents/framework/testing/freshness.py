@@ -32,7 +32,7 @@ from kvnode.data.clock import SYSTEM
 from kvnode.model.sources import STATUS
 
 POLL_S: Final = 0.02
-SETTLE_S: Final = 2 * QUICK.working_after_s
+WORKING_BY_S: Final = 2 * QUICK.working_after_s
 """By this time after its start, a binding counts as working, and the errors of its earlier run are resolved."""
 
 
@@ -129,7 +129,7 @@ async def _is_distrusted_after(bench: DeviceBench, fail: Callable[[], object]) -
 
 async def _stays_distrusted(bench: Bench, kv: Client) -> None:
     """Check that the reading is not fresh, until that is for a better reason than the start of its agent."""
-    settled_at = anyio.current_time() + SETTLE_S
+    settled_at = anyio.current_time() + WORKING_BY_S
     with anyio.fail_after(_patience_s(bench)):
         while True:
             state = await kv.point(bench.reading)

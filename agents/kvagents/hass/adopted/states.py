@@ -21,7 +21,8 @@ from kvagents.framework import Failed
 from kvagents.hass.adopted.api import ANSWER_S, Api, Login, connected
 from kvagents.hass.adopted.parts import EntityState
 
-SETTLE_S: Final = 0.5
+RENAME_DELAY_S: Final = 0.5
+"""Renames within this time are looked up together."""
 GATHER_S: Final = 0.05
 """The longest time for which the change of a sensor waits for others."""
 STARTING_S: Final = 1.0
@@ -95,7 +96,7 @@ class States:
         """Run until cancelled."""
         while True:
             await self._moved.wait()
-            await anyio.sleep(SETTLE_S)
+            await anyio.sleep(RENAME_DELAY_S)
             self.degrees = (await self.api.ask("get_config"))["unit_system"]["temperature"]
             await self._settle()
 

@@ -39,7 +39,7 @@ from .senders import Senders, Signature
 log: Final = logging.getLogger(__name__)
 
 DISCOVERED: Final = Path(("@", "mqtt", "discovered"))
-SETTLE_S: Final = 1.0
+ANNOUNCING_S: Final = 1.0
 """A device announces its entities one by one. They are looked at this long after the first."""
 RETURN_S: Final = 3.0
 """The time that a deleted announcement gets to return. To rename a device, Zigbee2MQTT deletes them for two seconds."""
@@ -194,7 +194,7 @@ class _Discoverer:
             self._has_changed = anyio.Event()
             await self._review()
             await self._has_changed.wait()
-            await anyio.sleep(SETTLE_S)
+            await anyio.sleep(ANNOUNCING_S)
             if not self._changed <= self._messages.keys():
                 await anyio.sleep(RETURN_S)
 

@@ -51,7 +51,7 @@ CLIENT_DROPPED: Final = "client_dropped"
 MAX_DROPPED_CLIENTS: Final = 20
 """This many dropped clients get an error of their own. The others share one."""
 MAX_REPORTED: Final = 10_000
-SETTLE_S: Final = 2.0
+STATUS_DELAY_S: Final = 2.0
 """Clients that come and go within this time change the status once."""
 PART: Final = 100
 """The number of rows in each part of a reply."""
@@ -184,7 +184,7 @@ class BrokerReporter:
         hosts: dict[str, str] = {}
         while True:
             await self._clients_changed.wait(until_next(STATUS_EVERY_S))
-            await anyio.sleep(SETTLE_S)
+            await anyio.sleep(STATUS_DELAY_S)
             self._clients_changed.clear()
             with suppress(KvError):
                 hosts = hosts_by_address(await values_below(kv, NODES))

@@ -20,7 +20,7 @@ from anyio import to_thread
 from kvagents.mqtt.session import Broker, Message, Session
 from kvagents.mqtt.session.session import Granted, Outgoing
 from kvagents.mqtt.tree.downtime import Downtime
-from kvnode.data.clock import GAP_S, SETTLE_S, STEP_S, until_next
+from kvnode.data.clock import GAP_S, STEP_S, TRUST_AFTER_S, until_next
 
 log: Final = logging.getLogger(__name__)
 
@@ -184,7 +184,7 @@ class SessionKeeper:
             try:
                 record = msgspec.msgpack.decode(data, type=_Record)
                 if record.ends is not None and record.ends < now - GAP_S:
-                    record = msgspec.structs.replace(record, ends=now + SETTLE_S)
+                    record = msgspec.structs.replace(record, ends=now + TRUST_AFTER_S)
                 if record.ends is None or record.ends > now:
                     self._restore(client, record, rows)
             except (msgspec.MsgspecError, ValueError) as error:

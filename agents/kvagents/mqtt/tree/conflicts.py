@@ -19,7 +19,7 @@ from .paths import topic_of
 from .presence import WILLS, Presence
 from .view import RETAINED
 
-SETTLE_S: Final = 3.0
+CONFLICT_PAUSE_S: Final = 3.0
 """The time that the other rules get to end a conflict, and the interval between attempts."""
 
 
@@ -36,13 +36,13 @@ class Conflicts:
         self.open.pop(change.path, None)
         differs = change.conflict and any(other.value != change.value for other in change.others)
         if differs and not change.deleted and _is_among_brokers(change):
-            self.open[change.path] = change, now + SETTLE_S
+            self.open[change.path] = change, now + CONFLICT_PAUSE_S
 
     def due(self, now: float) -> Iterator[tuple[Put, str]]:
         """Yield the writes that this broker should make now, with their authors."""
         for path, (change, due) in list(self.open.items()):
             if due <= now and self._may_settle(change):
-                self.open[path] = change, now + SETTLE_S
+                self.open[path] = change, now + CONFLICT_PAUSE_S
                 yield Put(path, change.value, change.dots), change.author.removesuffix(SETTLED) + SETTLED
 
     def _may_settle(self, change: Change) -> bool:

@@ -34,7 +34,7 @@ PATH = Path.parse("room1.n7")
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("PAUSE_S", "REST_S", "SETTLE_S"):
+    for name in ("PAUSE_S", "REST_S", "RECHECK_PAUSE_S"):
         monkeypatch.setattr(scrubber, name, 0.001)
 
 
