@@ -9,31 +9,44 @@ import _signal  # type: ignore[import-not-found]  # it has no stubs
 import os
 import sys
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from kvnode.cli.launcher.context import Helper
+
 
 def run() -> None:
     """The console script."""
     if _signal.getsignal(_signal.SIGINT) is _signal.default_int_handler:
         _signal.signal(_signal.SIGINT, _signal.SIG_DFL)  # no traceback
+    try:
+        missing_helper = _hand_over()
+    except Exception:  # the helper only saves time, so none of its failures may reach the command
+        missing_helper = None
+    user = os.geteuid() if missing_helper else None
+    code = _run_here()
+    if missing_helper and os.geteuid() == user:  # sudo kv may have become the owner of the containers
+        from contextlib import suppress
+
+        with suppress(Exception):
+            from kvnode.cli.launcher.starting import start_if_repeated
+
+            start_if_repeated(missing_helper)  # after the command, which would otherwise compete with its imports
+    sys.exit(code)
+
+
+def _hand_over() -> "Helper | None":
+    """Have a worker run the command, and end this process. Otherwise return the helper that is missing, if any."""
     if not _is_console_script() or not _suits_worker():
-        sys.exit(_run_here())
+        return None
 
     from kvnode.cli.launcher.context import Helper
     from kvnode.cli.launcher.delegation import NoHelper, delegate
 
+    helper = Helper()
     try:
-        helper = Helper()
         delegate(helper.socket_path)
     except NoHelper:
-        is_helper_missing = True
-    except OSError:  # no helper could serve this process
-        is_helper_missing = False
-    user = os.geteuid()
-    code = _run_here()
-    if is_helper_missing and os.geteuid() == user:  # sudo kv may have become the owner of the containers
-        from kvnode.cli.launcher.starting import start_if_repeated
-
-        start_if_repeated(helper)  # after the command, which would otherwise compete with the helper's imports
-    sys.exit(code)
+        return helper
 
 
 def _is_console_script() -> bool:

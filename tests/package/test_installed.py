@@ -16,6 +16,7 @@ from packaging.utils import canonicalize_name
 from distribution.commands import ROOT, BuildError, build_python, run
 from distribution.deb import LOCK, check_architecture
 from kvnode.testing.processes import NodeProcess
+from tests.support.warm_kv import new_user
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
@@ -41,6 +42,31 @@ def test_two_installed_nodes_replicate(source: str, tmp_path: Path) -> None:
         assert kv("get", "home.temp", "--node", b.address) == "21.5"
     kv("agent", "new", "boiler")
     assert (tmp_path / "kvnode-agent-boiler/kvagent_boiler/agent.py").exists()
+
+
+@pytest.mark.proof
+@pytest.mark.needs("micromamba")
+def test_the_command_line_on_the_python_of_conda_forge(tmp_path: Path) -> None:
+    """It is built for an old glibc, as uv's is, and lacks some calls of ``os``."""
+    run(
+        "micromamba",
+        "create",
+        "--quiet",
+        "--yes",
+        "--prefix",
+        tmp_path / "venv",
+        "--channel=conda-forge",
+        "python=3.12",
+    )
+    wheel = build_python(ROOT, tmp_path)[1]
+    run(sys.executable, "-m", "uv", "pip", "install", "--python", tmp_path / "venv/bin/python", wheel, cwd=tmp_path)
+    with InstalledNode("a", tmp_path, env={"PYTHONPATH": ""}) as node, new_user(node.address) as user:
+        user.env |= {"PATH": f"{tmp_path}/venv/bin:{user.env['PATH']}", "PYTHONPATH": f"{user.home}/site"}
+        commands = "for n in 1 2 3; do kv set home.x $n >/dev/null && kv get home.x || echo failed; done"
+        assert user.sh(commands) == "1\n2\n3\n"
+        user.warm()
+        assert user.sh(commands) == "1\n2\n3\n"
+        assert not user.cold_runs()
 
 
 @pytest.mark.proof

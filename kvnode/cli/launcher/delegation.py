@@ -31,7 +31,7 @@ class NoHelper(Exception):
 def delegate(socket_path: str) -> "NoReturn":
     """Have a worker run the command, and end this process.
 
-    Raises NoHelper, or OSError if the command cannot be handed over. It has then not begun.
+    Raises NoHelper, or another exception if the command cannot be handed over. It has then not begun.
     """
     files = _open_files()
     folder = os.open(".", os.O_PATH)
@@ -39,8 +39,12 @@ def delegate(socket_path: str) -> "NoReturn":
         line = _socket.socket(_socket.AF_UNIX)
         try:
             worker = _Worker(_connect(line, socket_path))
-            worker.begin(line, files, folder)
-            worker.end_with(line)
+            try:
+                worker.begin(line, files, folder)
+                worker.end_with(line)
+            finally:
+                if worker.has_begun:  # after an exception, the caller would run the command again
+                    os._exit(_FAILED)
         finally:
             line.close()
     finally:
@@ -87,6 +91,7 @@ class _Worker:
     def __init__(self, pid: int) -> None:
         self._pid = pid
         self._is_interrupted = False
+        self.has_begun = False
 
     def begin(self, line: _socket.socket, files: list[int], folder: int) -> None:
         """Send the request, and pass signals on from then on. Raises OSError if the command has not begun."""
@@ -99,6 +104,7 @@ class _Worker:
             line.sendall(request)
             if line.recv(1) != ACCEPTED:
                 raise ConnectionResetError("the worker has not accepted the command")
+            self.has_begun = True
             for number in _FORWARDED:
                 if number not in ignored:
                     _signal.signal(number, self._suspend if number in _STOPS else self._interrupt)
@@ -106,7 +112,7 @@ class _Worker:
             _signal.pthread_sigmask(_signal.SIG_SETMASK, blocked)
 
     def end_with(self, line: _socket.socket) -> "NoReturn":
-        """Wait for the worker's end, and end this process likewise. It never raises, or the command would run again."""
+        """Wait for the worker's end, and end this process likewise."""
         code = _receive(line)
         if code:
             _receive(line)  # until it has ended, a thread of the worker might read what is typed for the shell

@@ -23,6 +23,7 @@ from .worker import work
 
 LOOK_S: Final = 2.0
 """How often a helper checks whether it should end."""
+_IGNORED_BY_PYTHON: Final = frozenset((signal.SIGPIPE, signal.SIGXFSZ))
 
 _Stamp = tuple[int, int, int]
 """A file's inode, its size, and the time of its last change."""
@@ -112,9 +113,18 @@ def _reap_workers(*_: object) -> None:
             pass
 
 
+def _reset_signals() -> None:
+    """Undo what the first command's caller has ignored or blocked. Each worker gets that from its own launcher."""
+    for number in signal.valid_signals() - _IGNORED_BY_PYTHON:
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, signal.SIG_DFL)
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+
+
 def main() -> None:
     """Do the imports, and then serve at the socket that the launcher has bound."""
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    _reset_signals()
     gc.disable()
     listener = socket.socket(fileno=LISTENER_FD)
     start_ns = os.stat(listener.getsockname()).st_ctime_ns

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import fcntl
 import os
-import signal
 import socket
+import subprocess
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -30,10 +30,10 @@ _MODULE: Final = "kvnode.cli.launcher.helper"
 
 
 def start_if_repeated(helper: Helper) -> None:
-    """Note a command that has found no helper, and start one if it is the second. A failure only costs time."""
+    """Note a command that has found no helper, and start one if it is the second. Raises OSError."""
     if "KV_LOCK_TOKEN" in os.environ:  # kv lock ends all that its job has started, which would include others' workers
         return
-    with suppress(OSError), open(f"{helper.folder}/last", "a+b", buffering=0) as last:
+    with open(f"{helper.folder}/last", "a+b", buffering=0) as last:
         fcntl.flock(last, fcntl.LOCK_EX | fcntl.LOCK_NB)
         name = os.fsencode(helper.socket_path)
         is_recent = time.time() - os.stat(last.name).st_mtime < IDLE_S
@@ -90,20 +90,14 @@ def _spawn(helper: Helper, lock_fd: int) -> None:
     """Start a new interpreter. A fork would keep this command's arguments and keys for as long as it lives."""
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(helper.socket_path)
-        files: list[tuple[int | str, ...]] = [
-            (os.POSIX_SPAWN_DUP2, listener.fileno(), LISTENER_FD),
-            (os.POSIX_SPAWN_DUP2, lock_fd, LOCK_FD),
-            (os.POSIX_SPAWN_OPEN, 2, os.devnull, os.O_WRONLY, 0),
-        ]
         # It must hold nothing of the caller's: no pipe, no lock, and no folder that is about to be unmounted.
-        files += [(os.POSIX_SPAWN_CLOSE, int(name)) for name in os.listdir("/proc/self/fd") if int(name) > 2]
-        os.chdir("/")
-        os.posix_spawn(
-            helper.interpreter[0],
+        process = subprocess.Popen(  # our own interpreter
             [*helper.interpreter, "-P", "-B", "-m", _MODULE],  # -B: the package may be about to be removed
-            helper.variables,
-            file_actions=files,
-            setsid=True,
-            setsigdef=signal.valid_signals(),
-            setsigmask=(),
+            stdin=listener.fileno(),
+            stdout=lock_fd,
+            stderr=subprocess.DEVNULL,
+            cwd="/",
+            env=helper.variables,
+            start_new_session=True,  # posix_spawn lacks this in the Pythons of conda and uv
         )
+    process.returncode = 0  # it outlives us, which is no reason for a warning

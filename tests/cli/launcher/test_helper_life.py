@@ -45,6 +45,20 @@ def test_the_second_command_starts_a_helper_that_holds_nothing_of_it(newcomer):
     assert not newcomer.cold_runs()
 
 
+def test_a_helper_starts_without_the_setsid_of_posix_spawn(node):
+    with new_user(node.address, "import os; del os.posix_spawn") as user:
+        assert user.sh(THRICE.format("")) == "1\n" * 3
+        user.warm()
+        assert os.getsid(user.helper()) == user.helper()
+
+
+@pytest.mark.parametrize("function", ["os.sched_getscheduler", "subprocess.Popen.__init__"])
+def test_no_failure_of_the_helper_reaches_a_command(node, function):
+    breakage = f"import os, subprocess; {function} = None"
+    with new_user(node.address, breakage) as user:
+        assert user.sh("for n in 1 2 3; do kv get t.x || echo failed; done") == "1\n" * 3
+
+
 @pytest.mark.parametrize(
     "script",
     [
