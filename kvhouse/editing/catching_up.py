@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -47,7 +47,7 @@ def plan_catch_up(own: Mapping[str, str], base: Revision | None, history: Sequen
     return plan
 
 
-def catch_up(kept: KeptFiles, house: House) -> CatchUp:
+def catch_up(kept: KeptFiles, house: House, absent_kinds: Collection[str]) -> CatchUp:
     """Bring the folder of a house up to date, and return what was done. Raises CliError if that would lose an edit."""
     if not kept.versions or (len(kept.versions) > 1 and house.texts):
         refuse_behind(kept, house, "nothing was exported")
@@ -64,8 +64,12 @@ def catch_up(kept: KeptFiles, house: House) -> CatchUp:
     after = house
     if plan.write or plan.remove:
         try:
-            after = compile_house(merge({str(kept.folder / name): text for name, text in texts.items()}))
+            sections = merge({str(kept.folder / name): text for name, text in texts.items()})
+            after = compile_house(sections, absent_kinds=absent_kinds)
         except Invalid as error:
+            if not house.texts:
+                _write(kept, plan, texts)
+                raise CliError(f"the applied files are restored, but this host cannot use them yet: {error}") from None
             why = f"the edits in {kept.folder} do not fit the files that were applied on {latest.host}"
             raise CliError(f"nothing was exported: {why}: {error}", Exit.REFUSED) from None
     if undone := _with_undone_changes(kept, after, base):

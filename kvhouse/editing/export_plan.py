@@ -78,7 +78,9 @@ def _undeclared(found: Survey, listed: Collection[Path], declared: Collection[Pa
     return [use.target for use in uses if isinstance(use.target, Path)]
 
 
-def plan_export(house: House, texts: Mapping[str, str], head: str, running: Running) -> Export:
+def plan_export(
+    house: House, texts: Mapping[str, str], head: str, running: Running, absent_kinds: Collection[str] = ()
+) -> Export:
     """Work out the files. `head` begins the new one. Raises Invalid."""
     tree = running.tree
     first_values = _first_values(tree, running.present)
@@ -96,12 +98,15 @@ def plan_export(house: House, texts: Mapping[str, str], head: str, running: Runn
     for path in [path for path in lacking if path.is_below(ABOUT) and Path(path[len(ABOUT) :]) in house.values]:
         edits[path] = lacking.pop(path)
     changed = exporting.written_back(house, texts, edits)
-    listed = compile_house(merge({**texts, **changed})).values
+    listed = compile_house(merge({**texts, **changed}), absent_kinds=absent_kinds).values
     deleted_in_files = {Path(path[len(ABOUT) :]) for path in recorded - house.entries.keys() if path.is_below(ABOUT)}
     needed = _undeclared(running.survey, [*listed, *deleted_in_files], running.declared)
+    if absent_kinds:  # they may provide any of these values
+        needed = []
     plain = {path: {MISSING: True} if _is_gone(path, running) else {} for path in needed}
     new = head + exporting.new_file(lacking, plain, house)
-    return Export(changed, new, compile_house(merge({**texts, **changed, "the new file": new})), paths)
+    after = compile_house(merge({**texts, **changed, "the new file": new}), absent_kinds=absent_kinds)
+    return Export(changed, new, after, paths)
 
 
 def exported_texts(applied: Mapping[str, str], running: Running, new_name: str) -> dict[str, str]:

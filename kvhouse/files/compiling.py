@@ -66,9 +66,13 @@ class Mistake(Exception):
         self.keys = keys
 
 
-def compile_house(sections: Sections, *, skip_faulty: bool = False) -> House:
-    """Compile a house. Raises Invalid, with the mistakes of all items, unless these items are to be skipped."""
-    return _Compiler(sections).run(skip_faulty=skip_faulty)
+def compile_house(sections: Sections, *, skip_faulty: bool = False, absent_kinds: Collection[str] = ()) -> House:
+    """Compile a house. Raises Invalid, with the mistakes of all items, unless these items are to be skipped.
+
+    The `absent_kinds` of agent are accepted although they are not installed. Their entries then lack what only the
+    plug-in can add, so such a house must not be applied.
+    """
+    return _Compiler(sections, absent_kinds).run(skip_faulty=skip_faulty)
 
 
 def agent_path(key: str, kinds: Collection[str], others: Collection[str] = ()) -> Path:
@@ -113,9 +117,9 @@ def _plain(value: Any) -> Any:
 class _Compiler:
     """Compiles one house."""
 
-    def __init__(self, sections: Sections) -> None:
+    def __init__(self, sections: Sections, absent_kinds: Collection[str]) -> None:
         self._sections: Final = sections
-        self._kinds: Final = frozenset(registry.known())
+        self._kinds: Final = frozenset((*registry.known(), *absent_kinds))
         self._kind: Final = cache(_loaded)
         self._house: Final = House(
             folder=FilePath(next(iter(sections.texts), "")).parent,

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from kvagents.framework.running import registry
 from kvnode.testing.processes import NodeProcess
 from tests.support.commands import Result, kv_here
 
@@ -35,9 +36,9 @@ def file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def kv(file: Path, kv_here: Kv, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kv]:
-    def run(*words: Any) -> Result:
+    def run(*words: Any, code: int = 0) -> Result:
         done = kv_here("--node", node.address, *(one if isinstance(one, str) else json.dumps(one) for one in words))
-        assert done.code == 0, done
+        assert done.code == code, done
         return done
 
     with NodeProcess("n", file.parent) as node:
@@ -109,3 +110,45 @@ def test_a_pause_is_shown_in_the_zone_of_the_house(kv: Kv) -> None:
     said = kv("rules", "pause", "alarm", "2h").out
     end = datetime.fromisoformat(kv("get", "agent.rules.house.alarm", "--format", "json").json["paused"])
     assert f"{end + timedelta(hours=9):%Y-%m-%d %H:%M}" in said
+
+
+WITH_A_PLUG_IN = """\
+agents:
+  gpio: {chip: gpiochip0}
+values:
+  home.bell: {gpio: {line: 4}, kind: switch}  # at the gate
+rules:
+  ring: {when: home.bell, do: {home.armed: false}}
+"""
+
+
+@pytest.mark.parametrize(("absent", "text"), [("gpio", WITH_A_PLUG_IN), ("notify", "hosts: {house: {notify: {}}}\n")])
+def test_a_missing_plug_in_is_named_and_withholds_nothing(kv: Kv, absent: str, text: str, monkeypatch) -> None:
+    Path("more.yaml").write_text(text)
+    kv("apply", "--yes")
+    kv("set", "agent.rules.house.alarm", ALARM)
+    stored = {file.name: file.read_text() for file in Path().glob("*.yaml")}
+    with monkeypatch.context() as patch:
+        others = {kind: entry for kind, entry in registry.known().items() if kind != absent}
+        patch.setattr(registry, "known", lambda: others)
+        assert f"the plug-in for the agent {absent} is not installed" in kv("export", "restored").err
+        again = kv("export", "restored", "--format", "json").json
+    assert (again["missing_agents"], again["file"], again["edited"]) == ([absent], None, [])
+    restored = {file.name: file.read_text() for file in Path("restored").iterdir()}
+    assert "alarm:" in restored.pop("exported-1.yaml")
+    assert restored == stored
+    assert kv("export", "restored").out == "nothing to export\n"
+    kv("apply", "restored", "--yes")
+    assert kv("plan", "restored").out == "no changes\n"
+
+
+def test_entries_of_a_missing_plug_in_that_no_file_has_are_exported(kv: Kv) -> None:
+    kv("set", "agent.boiler.house.flow", {"dest": "home.flow"})
+    assert "the agent boiler is not installed" in kv("export", "restored").err
+    assert "home.flow" in Path("restored/exported-1.yaml").read_text()
+
+
+def test_files_that_this_host_cannot_compile_are_still_restored(kv: Kv, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvhouse.files.compiling.ZoneInfo", {}.__getitem__)  # a system without time zones
+    assert "restored, but this host cannot use them yet" in kv("export", "restored", code=70).err
+    assert Path("restored/house.yaml").read_text() == HOUSE
