@@ -26,13 +26,13 @@ SECTIONS = {
     "Calls": "Client",
     "Mirrors and streams": "LiveMirror Update Unfit FollowStream SavedWatch "
     "Change Uptodate Gap EventItem EventsLost Unrecorded",
-    "Blocking client": "SyncClient SyncMirror SyncFollow",
+    "Blocking client": "SyncClient SyncStream SyncMirror SyncFollow",
     "Values": "Reading Sibling Child Put Del Written History Recorded Lock Undecodable",
     "Errors": "KvError NotFound Refused CasFailed AckTimeout StoreUnavailable Unavailable "
     "LockLost Closed ProtocolError",
 }
 NAMES = " ".join(SECTIONS.values()).split()
-INTERNAL = {"FollowStream.request", "FollowStream.broken"}
+INTERNAL = {"FollowStream.request", "FollowStream.broken", "SyncStream.send", "SyncStream.throw"}
 WIDTH = 80
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 

@@ -44,6 +44,9 @@ class KvError(Exception):
         self.message = message
         self.fields: dict[str, Any] = dict(fields or {})
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _blank, (type(self), self.args), vars(self)
+
     @property
     def dots(self) -> tuple[Dot, ...]:
         """The IDs of the writes that the error refers to."""
@@ -130,6 +133,11 @@ def unavailable(message: str, outcome: str = NOT_DONE, code: str = "unavailable"
 def refused(code: str, message: str, **fields: Any) -> Refused:
     """Build the error for a call that the client itself refuses."""
     return Refused(code, message, fields)
+
+
+def _blank(sort: type[KvError], args: tuple[Any, ...]) -> KvError:
+    """Create an error for unpickling. Its constructor is left out, because a subclass may have other arguments."""
+    return sort.__new__(sort, *args)
 
 
 def _dots(found: Iterable[Any]) -> tuple[Dot, ...]:

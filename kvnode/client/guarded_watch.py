@@ -63,6 +63,7 @@ class GuardedWatch(WatchStream):
         self._is_paused = False
 
     async def __anext__(self) -> Item:
+        self.require_open()
         while not (self._inbox or self._over):
             if self._is_paused:
                 await anyio.sleep(min(RETRY_S, self._wait_s))

@@ -37,6 +37,7 @@ from .items import ABSENT, NO_DOT, Absent, AnyPath, Change, Gap, Uptodate, Writt
 from .liveness import while_node_answers
 from .resume import Item
 from .session import Session
+from .stream_forms import AsyncOnly
 from .streams import RESUME_WAIT_S, Scope, WatchStream
 from .time_limits import time_left, time_limit
 
@@ -100,7 +101,7 @@ class _Feed(WatchStream):
         return self._error
 
 
-class LiveMirror(Generic[V]):
+class LiveMirror(AsyncOnly, Generic[V]):
     """A subtree in memory, from :meth:`Client.mirror`. It is complete once ``async with`` is entered.
 
     ``mirror[path]``, ``in`` and ``len`` work as for a dict, with full paths as keys. Iterating waits for the next
@@ -167,6 +168,7 @@ class LiveMirror(Generic[V]):
 
     def __getitem__(self, path: AnyPath) -> V:
         """The value at a path. Raises KeyError if there is none, Refused if it is not of the mirror's type."""
+        self._feed.require_open()
         found = self._values[_path_of(path)]
         if isinstance(found, Unfit):
             raise refused("bad_value", f"{path}: {found.why}")
@@ -181,6 +183,7 @@ class LiveMirror(Generic[V]):
 
     def reading(self, path: AnyPath) -> Change:
         """The entry at `path`, with its author and time. Raises KeyError if it has no value."""
+        self._feed.require_open()
         reading = self._readings[_path_of(path)]
         return msgspec.structs.replace(reading, stale=True) if self._feed.state.is_behind else reading
 
@@ -188,6 +191,7 @@ class LiveMirror(Generic[V]):
         """Build one object of `type` from the subtree at `path`. Field names are path elements, and nested classes are
         deeper levels. Raises Refused (``bad_value``) if a field is missing or has the wrong type.
         """
+        self._feed.require_open()
         top = _path_of(path)
         tree: dict[Any, Any] = {}
         for where, reading in self._readings.items():
@@ -201,13 +205,16 @@ class LiveMirror(Generic[V]):
             raise refused("bad_value", f"{top}: {_lowered(err)}") from None
 
     def __contains__(self, path: AnyPath) -> bool:
+        self._feed.require_open()
         return _path_of(path) in self._values
 
     def __len__(self) -> int:
+        self._feed.require_open()
         return len(self._values)
 
     def paths(self) -> list[Path]:
         """The paths that have a value now, in path order."""
+        self._feed.require_open()
         return sorted(self._values, key=lambda path: path.key)
 
     def items(self) -> Iterator[tuple[Path, V | Unfit]]:
@@ -220,6 +227,7 @@ class LiveMirror(Generic[V]):
         return self
 
     async def __anext__(self) -> Update[V]:
+        self._feed.require_open()
         while not len(self._updates):
             await self._next_change()
         return self._updates.take()
@@ -260,6 +268,7 @@ class LiveMirror(Generic[V]):
         return plain
 
     def _covered(self, path: AnyPath) -> Path:
+        self._feed.require_open()
         where = _path_of(path)
         scope = self._scope
         too_deep = scope.depth is not None and len(where) - len(scope.path) > scope.depth

@@ -21,12 +21,13 @@ from .guard import Dots
 from .guarded_watch import GuardedWatch
 from .items import Change, Uptodate, gone
 from .resume import Item
+from .stream_forms import AsyncOnly, opened_before
 from .streams import Scope, WatchStream
 
 _UNHANDLED: Final = "unhandled"
 
 
-class SavedWatch:
+class SavedWatch(AsyncOnly):
     """The stream of :meth:`Client.resume_watch`."""
 
     def __init__(self, stream: WatchStream, scope: Scope, file: str | os.PathLike[str]) -> None:
@@ -43,6 +44,8 @@ class SavedWatch:
     async def __aenter__(self) -> Self:
         from .watch_file import WatchFile  # most clients do without SQLite
 
+        if self._stream.was_opened:
+            raise opened_before()
         self._file = WatchFile(self._name, _text_of(self._scope))
         try:
             self._unvisited = self._file.versions()

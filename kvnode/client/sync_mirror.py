@@ -14,12 +14,13 @@ from .host import ThreadBridge
 from .items import AnyPath, Change, Written
 from .keywords import DeleteOptions, SetOptions
 from .mirror import LiveMirror, Unfit, Update
+from .stream_forms import BlockingOnly
 
 T = TypeVar("T")
 V = TypeVar("V")
 
 
-class SyncMirror(Generic[V]):
+class SyncMirror(BlockingOnly, Generic[V]):
     """A blocking :class:`LiveMirror`. It is complete when you get it, and stays current until it is closed."""
 
     def __init__(self, host: ThreadBridge, make: Callable[[Client], LiveMirror[V]]) -> None:

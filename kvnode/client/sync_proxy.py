@@ -29,10 +29,8 @@ class BlockingProxy:
 
 
 async def _completed(result: Any) -> Any:
-    if inspect.isawaitable(result):
-        return await result
     if not isinstance(result, AsyncIterable):
-        return result
+        return await result if inspect.isawaitable(result) else result
     async with AsyncExitStack() as stack:
         if isinstance(result, AbstractAsyncContextManager):
             await stack.enter_async_context(result)
