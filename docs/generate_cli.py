@@ -54,7 +54,8 @@ RULES: Final = """\
   goes on.
 * Results go to standard output, errors to standard error, each on one line that starts with `kv:`. Set `KV_DEBUG=1`
   to get a traceback as well.
-* `--timeout` also takes a unit, as in `30s` or `2min`.
+* `--timeout` also takes a unit, as in `30s` or `2min`. With it, a command waits for a node that is still starting.
+  Without it, a command fails at once if no node listens.
 * `--format csv` prints a header and one row for each item; see [scripts](../how-to/scripts.md#choose-the-output).
 * `--format json` prints one JSON value, and lists as one array; `jsonl` prints each item on a line of its own; `yaml`
   prints YAML that YAML 1.1 and 1.2 readers understand alike. `kv watch` and `kv event watch` print each item on a line

@@ -72,7 +72,7 @@ def _logging_as_before() -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def _no_service_of_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     """``kv`` in this process finds only nodes that the test has started."""
-    monkeypatch.setattr("kvnode.cli.connecting.address.SERVICE_DIR", "/nonexistent")
+    monkeypatch.setattr("kvnode.service.local_node.SERVICE_DIR", "/nonexistent")
 
 
 @pytest.hookimpl(wrapper=True, optionalhook=True)

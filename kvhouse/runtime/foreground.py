@@ -27,10 +27,10 @@ from kvhouse.host.lineup import BROKER, NODE, SHARED, WATCHER, Description, Line
 from kvhouse.runtime.supervisor import Program, Supervisor, reporting
 from kvhouse.upkeep import processes
 from kvnode.cli.connecting.address import is_served
-from kvnode.cli.connecting.house_sockets import simulation_link
 from kvnode.cli.errors import Exit
 from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.data.system.versions import installed_version
+from kvnode.service.house_sockets import simulation_link
 from kvnode.service.manager import PIPE_VARIABLE
 from kvnode.service.stages import Stage
 from kvnode.service.stop_order import GROUP_VARIABLE

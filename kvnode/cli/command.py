@@ -82,7 +82,7 @@ def common_options(hidden: bool) -> list[click.Parameter]:
             ["--timeout", COMMON[2]],
             type=Seconds(min=0, min_open=True),
             metavar="DURATION",
-            help=f"How long to wait for the node (default {DEFAULT_TIMEOUT_S:g}).",
+            help=f"How long to wait for the node (default {DEFAULT_TIMEOUT_S:g}). If given, also for it to start.",
             expose_value=False,
             callback=_store("timeout_s"),
             hidden=hidden,

@@ -2,7 +2,7 @@
 
 ::
 
-    async with connect("127.0.0.1:27590", author="me") as kv:
+    async with connect(author="me") as kv:
         await kv.set("home.attic.temp", 21.5)
         print((await kv.get("home.attic.temp")).value)
         async with kv.watch("home") as changes:

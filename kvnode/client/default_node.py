@@ -1,27 +1,54 @@
-"""Chooses the node for a client that is given no address."""
+"""Finds the node and the key for a client that is given none, in the places where ``kv`` finds them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import TYPE_CHECKING
 
-from kvnode.data.system.user_folders import SANDBOX, node_socket, sandbox
+from kvnode.data.system.user_folders import node_socket, own_key_folder, sandbox
+from kvnode.service import local_node as search
 from kvnode.service.containers import linked_variables
-from kvnode.service.errors import ServiceError
+from kvnode.service.errors import UNREACHABLE, ServiceError
 
-from .errors import refused
+from .errors import refused, unavailable
 
-LOOPBACK: Final = "127.0.0.1:27590"
+if TYPE_CHECKING:
+    from kvnode.security.identity import Identity
 
 
-def default_node(environ: Mapping[str, str]) -> str:
-    """Return ``KV_NODE``, else the socket of this user's containers, else the usual port. Raises Refused."""
+def default_node(environ: Mapping[str, str], *, has_credentials: bool) -> str:
+    """Return ``KV_NODE``, else the node on this machine. Raises Refused, or Unavailable for another user's node.
+
+    A program with credentials of its own gets the port: on a socket, it would have all rights in place of its own.
+    """
     if address := environ.get("KV_NODE"):
         return address
-    if sandbox(environ):  # the others are the real house's
-        raise refused("bad_request", f"with {SANDBOX}, give an address or set KV_NODE")
+    environ = _with_containers(environ)
+    is_port_ours = sandbox(environ) is None and node_socket(environ) is None
+    if has_credentials and is_port_ours:
+        return search.DEFAULT_ADDRESS
     try:
-        socket = node_socket({**environ, **linked_variables(environ)})
+        return search.local_node(environ)
+    except ServiceError as error:
+        if is_port_ours and search.answers(search.DEFAULT_ADDRESS):  # of several nodes, that is the usual one
+            return search.DEFAULT_ADDRESS
+        if error.exit_code == UNREACHABLE:
+            raise unavailable(str(error)) from None
+        raise refused("bad_request", str(error)) from None
+
+
+def default_identity(environ: Mapping[str, str]) -> Identity | None:
+    """Load this user's key, if there is one. Raises Refused if its files are damaged or unreadable."""
+    from .identity import identity_in
+
+    try:
+        return identity_in(own_key_folder(_with_containers(environ)))
+    except (ValueError, OSError) as error:
+        raise refused("login_required", f"this cluster is secured, and your key is unusable: {error}") from None
+
+
+def _with_containers(environ: Mapping[str, str]) -> Mapping[str, str]:
+    try:
+        return {**environ, **linked_variables(environ)}
     except ServiceError as error:
         raise refused("bad_request", str(error)) from None
-    return LOOPBACK if socket is None else f"unix:{socket}"

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypedDict
 from kvnode.transport.base import Transport
 
 from .arguments import Expect
+from .items import Omitted
 from .options import Options
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ class ConnectOptions(TypedDict, total=False):
     random: Callable[[], float]
     options: Options | None
     login: tuple[str, str] | None
-    identity: Identity | None
+    identity: Identity | Omitted | None
 
 
 class WriteOptions(TypedDict, total=False):

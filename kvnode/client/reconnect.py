@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 import random as _random
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import anyio
 import msgspec
+from anyio.abc import TaskGroup
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, decode_answer, framed
@@ -25,6 +27,7 @@ from kvnode.transport.tcp import TcpTransport
 from .api import Client
 from .arguments import address_of
 from .errors import KvError, ProtocolError, refused, unavailable
+from .items import OMITTED, Omitted
 from .options import Options
 from .session import Session
 
@@ -45,23 +48,29 @@ async def connect(
     random: Callable[[], float] = _random.random,
     options: Options | None = None,
     login: tuple[str, str] | None = None,
-    identity: Identity | None = None,
+    identity: Identity | Omitted | None = OMITTED,
 ) -> AsyncIterator[Client]:
     """Connect to a node, or to the first of several that answers. The client reconnects by itself.
 
     An address is ``HOST:PORT``, ``[IPv6]:PORT`` or ``unix:PATH``. `author` is recorded with every write. Raises
-    Unavailable if no node answers within `timeout` seconds. With `patient`, it returns at once, and each call waits for
-    a node up to its own time limit; a mirror then waits without one.
+    Unavailable if no node listens, or none answers within `timeout` seconds. With `patient`, it returns at once, and
+    each call waits for a node up to its own time limit; a mirror then waits without one.
 
-    The default is ``KV_NODE``, else the node in this user's containers, else ``127.0.0.1:27590``.
+    Without an address, it takes ``KV_NODE``, or else finds this machine's node as ``kv`` does.
 
-    Over the network, a secured cluster needs an `identity` (the key from ``kv user join``) or a `login` (a name, and a
-    password or token). A Unix socket needs neither. `transport` and `random` are for tests.
+    Over the network, a secured cluster needs an `identity` (a key from ``kv user join``) or a `login` (a name, and a
+    password or token). Without them, the client uses the key of ``kv`` once a node asks for one; ``identity=None``
+    prevents that. A Unix socket needs neither. `transport` and `random` are for tests.
     """
+    may_use_own_key = identity is OMITTED and login is None
+    if identity is OMITTED:
+        identity = None
+    search = None
     if address is None:
         from .default_node import default_node
 
-        address = default_node(os.environ)
+        search = partial(default_node, os.environ, has_credentials=identity is not None or login is not None)
+        address = search()
     texts = [address] if isinstance(address, str) else list(address)
     addresses = [address_of(text) for text in texts]
     if not addresses:
@@ -74,11 +83,12 @@ async def connect(
     hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth, features=(p.TOTALS, p.TOKENS))
     session = Session(options)
     session.is_patient = patient
-    connecting = Reconnect(session, addresses, transport or TcpTransport(), hello, random, identity)
+    transport = transport or TcpTransport()
+    connecting = Reconnect(
+        session, addresses, transport, hello, random, identity, search=search, may_use_own_key=may_use_own_key
+    )
     async with background_tasks() as tasks:
         tasks.start_soon(connecting.run)
-        if identity is not None:
-            tasks.start_soon(Client(session).trust.keep, identity)
         try:
             if not patient:
                 await _first_connection(session, addresses, timeout)
@@ -99,7 +109,11 @@ async def _first_connection(session: Session, addresses: Sequence[Address], time
 
 
 class Reconnect:
-    """The connection loop of `session`. `hello` opens each connection; `random` returns back-off jitter in [0, 1)."""
+    """The connection loop of `session`. `hello` opens each connection; `random` returns back-off jitter in [0, 1).
+
+    `search` finds the node anew until the first connection, since a node that is starting has no socket yet. After that
+    the address stays, so that a restart of the house does not lead the client to a simulation.
+    """
 
     def __init__(
         self,
@@ -109,11 +123,16 @@ class Reconnect:
         hello: p.ClientHello,
         random: Callable[[], float],
         identity: Identity | None = None,
+        *,
+        search: Callable[[], str] | None = None,
+        may_use_own_key: bool = False,
     ) -> None:
-        self._identity: Final = identity
+        self._identity = identity
+        self._search: Final = search
+        self._may_use_own_key: Final = may_use_own_key
         self._logs_in: Final = hello.auth is not None
         self._session: Final = session
-        self._addresses: Final = tuple(addresses)
+        self._addresses = tuple(addresses)
         self._transport: Final = transport
         self._hello: Final = framed(hello)
         self._random: Final = random
@@ -123,17 +142,22 @@ class Reconnect:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._session.keep_time)
             tasks.start_soon(self._session.send_late)
-            tasks.start_soon(self._keep_connected)
+            tasks.start_soon(self._keep_connected, tasks)
+            if self._identity is not None:
+                tasks.start_soon(Client(self._session).trust.keep, self._identity)
             await self._session.closing.wait()
             tasks.cancel_scope.cancel()
 
-    async def _keep_connected(self) -> None:
+    async def _keep_connected(self, tasks: TaskGroup) -> None:
         session, options = self._session, self._session.options
         at = 0
         retries = 0
         while True:
             before = session.connections
             await self._connect(self._addresses[at])
+            if identity := self._take_own_key(self._addresses[at]):
+                tasks.start_soon(Client(session).trust.keep, identity)
+                continue
             if session.connections > before:  # it was connected, so try the same address first
                 retries = 0
             else:
@@ -144,6 +168,29 @@ class Reconnect:
                 delay = backoff_s(retries, options.backoff_first, options.backoff_most)
                 await anyio.sleep(delay * (1 + self._random()) / 2)
                 retries += 1
+                self._search_again()
+
+    def _search_again(self) -> None:
+        if self._search is not None and self._session.connections == 0:
+            with suppress(KvError):
+                self._addresses = (address_of(self._search()),)
+
+    def _take_own_key(self, address: Address) -> Identity | None:
+        """Return the user's key if a node has just asked for a login, and use it from now on.
+
+        It is not shown unasked, because a node that is not secured would refuse it.
+        """
+        if not self._may_use_own_key or self._identity is not None or address.kind != "tcp":
+            return None
+        if "login_required" not in self._session.failure().fields.get("codes", ()):
+            return None
+        from .default_node import default_identity
+
+        try:
+            self._identity = default_identity(os.environ)
+        except KvError as err:
+            self._session.failed(address, err)
+        return self._identity
 
     async def _connect(self, address: Address) -> None:
         """Dial, and serve the connection until it ends."""

@@ -1,4 +1,4 @@
-"""Errors in installing or removing a service."""
+"""Errors in finding, installing or removing a service."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Final
 
 NOT_FOUND: Final = 1
 USAGE: Final = 2
+UNREACHABLE: Final = 3
 REFUSED: Final = 4
 FAILED: Final = 70
 

@@ -188,9 +188,9 @@ ANSWERS = f"""\
 #!{sys.executable}
 from kvnode.cli import main
 from kvnode.cli.arguments import pathcomplete
-from kvnode.cli.connecting import address
+from kvnode.service import local_node
 
-address.SERVICE_DIR = "/nonexistent"
+local_node.SERVICE_DIR = "/nonexistent"
 pathcomplete._ask = lambda address, path: [{SPECIAL!r}, "special.Other"]
 main.run()
 """

@@ -111,7 +111,7 @@ def test_the_one_local_node_is_found(tmp_path: Path, kv_here: Kv, monkeypatch: p
 
 
 def test_no_node_is_code_3_without_a_wait() -> None:
-    done = run_kv("get", "x", "--node", f"127.0.0.1:{free_port()}", "--timeout", "3600", check=False)
+    done = run_kv("get", "x", "--node", f"127.0.0.1:{free_port()}", check=False)
     assert (done.returncode, done.stdout) == (3, "")
     assert done.stderr.count("\n") == 1
 

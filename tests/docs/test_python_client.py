@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 import runpy
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from tests.unit.client.test_sync import served
+from tests.support.houses import RealHouse, real_house
+
+__all__ = ["real_house"]
 
 DOCS = Path(__file__).parents[2] / "docs"
 
@@ -18,10 +22,13 @@ def test_the_reference_is_generated() -> None:
     assert (DOCS / "reference/python.md").read_text(encoding="utf-8") == made, "run `make reference`"
 
 
-def test_the_examples_print_what_they_say(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.integration
+def test_the_examples_print_what_they_say_in_a_house(real_house: RealHouse) -> None:
     page = (DOCS / "how-to/python.md").read_text(encoding="utf-8")
     code = "\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
-    with served() as address:
-        (tmp_path / "example.py").write_text(code.replace("127.0.0.1:27590", address), encoding="utf-8")
-        runpy.run_path(str(tmp_path / "example.py"))
-    assert capsys.readouterr().out.splitlines() == re.findall(r"# prints: (.*)", code) != []
+    variables = {name: value for name, value in real_house.env.items() if name != "KV_NODE"}
+    real_house.write("zone: UTC\n")
+    with real_house.up("--compact"):
+        done = subprocess.run([sys.executable, "-c", code], env=variables, capture_output=True, text=True)
+    assert done.stderr == ""
+    assert done.stdout.splitlines() == re.findall(r"# prints: (.*)", code) != []

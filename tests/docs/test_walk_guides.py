@@ -291,7 +291,6 @@ def test_python_examples(begin: Begin, page: str, number: int, printed: str) -> 
     if "def main" not in code:  # continues the first example, inside its connection
         start = walk.blocks("python")[0].partition("        async with kv.mirror")[0]
         code = start + textwrap.indent(f"{code}print(room)\n", " " * 8)
-    code = code.replace("127.0.0.1:27590", host.node.address)
     (host.home / "example.py").write_text(f"{code}\nimport asyncio\nasyncio.run(main())\n")
     host.spawn(f"{sys.executable} example.py").find(f"({printed})")
 

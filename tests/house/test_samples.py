@@ -11,6 +11,7 @@ from kvhouse.editing.samples import starter_text, without_samples
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
 from kvnode.cli.connecting import address
+from kvnode.service import local_node
 from tests.docs.console import Session, Step, steps_of
 from tests.docs.sources import ROOT
 from tests.docs.test_examples import home
@@ -22,7 +23,7 @@ _FOLDERS = ("HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR")
 
 
 def test_a_sandbox_finds_no_node_outside_it(home: Path, monkeypatch) -> None:
-    monkeypatch.setattr(address, "SERVICE_DIR", str(home))
+    monkeypatch.setattr(local_node, "SERVICE_DIR", str(home))
     with socket.socket(socket.AF_UNIX) as real:
         real.bind(str(home / "real.sock"))
         real.listen()

@@ -20,11 +20,11 @@ import pytest
 from kvagents.framework.running import survey
 from kvhouse.host.lineup import Request
 from kvhouse.runtime.steward import Steward
-from kvnode.cli.connecting.address import local_sockets
-from kvnode.cli.connecting.house_sockets import house_socket_dirs
 from kvnode.cli.processes.ports import free_port
 from kvnode.client import KvError, sync
 from kvnode.security.identity import enclosures_of
+from kvnode.service.house_sockets import house_socket_dirs
+from kvnode.service.local_node import local_sockets
 from tests.support.nodes import wait_for
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]

@@ -208,7 +208,7 @@ def run_the_pages(form: Containers) -> None:
     """Run the pages on scripts and on Python at a terminal, and with the environment that cron gives its jobs."""
     commands = re.findall(r"(?m)^\$ (.*)", PAGES["docs/how-to/scripts.md"])
     examples = "\n".join(blocks(PAGES["docs/how-to/python.md"], "python"))
-    (form.machine.home / "page.py").write_text(examples.replace('"127.0.0.1:27590"', "None"))
+    (form.machine.home / "page.py").write_text(examples)
     lines = ["cd $(mktemp -d -p ~)", *commands, "~/kvnode/.venv/bin/python ~/page.py", "echo finished"]
     (form.machine.home / "pages.sh").write_text("\n".join(lines))
     assert "finished" in form.sh("script --quiet --return --command 'sh -e ~/pages.sh' /dev/null")

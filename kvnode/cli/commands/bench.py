@@ -13,7 +13,6 @@ import asyncclick as click
 from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import command
 from kvnode.cli.connecting import session as sessions
-from kvnode.cli.connecting.address import node_address
 from kvnode.cli.console import Console
 from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.render import Output
@@ -71,9 +70,10 @@ async def _bench(settings: GlobalOptions, far: str | None, ack: str, sizes: Size
     from kvnode.cli.benchmark.kv import KvStore
 
     root = Path((f"{NAME}-{secrets.token_hex(4)}",))
-    async with sessions.open_client(node_address(settings.node), settings.timeout_s) as client:
+    async with sessions.open_node(settings.node, settings) as link:
+        client = link.client
         near = KvStore(client, root, ack)
-        async with _other(client, far, settings.timeout_s) as other, _cleared(near):
+        async with _other(client, far, settings) as other, _cleared(near):
             out = Output(settings.format)
             if out.human:
                 out.line(f"writes at {client.node}, acknowledged at level {ack}; watcher at {other.node}")
@@ -82,13 +82,13 @@ async def _bench(settings: GlobalOptions, far: str | None, ack: str, sizes: Size
 
 
 @asynccontextmanager
-async def _other(client: Client, far: str | None, timeout_s: float) -> AsyncIterator[Client]:
+async def _other(client: Client, far: str | None, settings: GlobalOptions) -> AsyncIterator[Client]:
     """Yield the client for the watcher."""
     if far is None:
         yield client
         return
-    async with sessions.open_client(node_address(far), timeout_s) as other:
-        yield other
+    async with sessions.open_node(far, settings) as other:
+        yield other.client
 
 
 @asynccontextmanager

@@ -9,7 +9,6 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, Final
 
-import anyio
 import asyncclick as click
 
 from kvnode.building.access.agent_rights import agent_rules
@@ -17,7 +16,6 @@ from kvnode.cli.command import command
 from kvnode.cli.connecting.session import CommandSession, open_session
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported
-from kvnode.cli.settings import GlobalOptions
 from kvnode.cli.trust.admin import catch_up, load_admin, now_us
 from kvnode.cli.trust.admission import issue_key, new_cluster
 from kvnode.cli.trust.key_files import admin_folder
@@ -33,7 +31,6 @@ from kvnode.security.statements import GRANT, LOGIN, NODE, USER
 from kvnode.security.trustset import TrustSet
 
 OPERATOR: Final = "operator"
-RETRY_S: Final = 0.2
 
 
 @command(
@@ -78,7 +75,7 @@ async def provision(
         links = []
         for path in sockets:
             console.node = f"unix:{path.removeprefix('unix:')}"
-            links.append(await _connect(stack, console))
+            links.append(await stack.enter_async_context(open_session(console, waits=True)))  # it may be starting
         admin_folder().mkdir(parents=True, exist_ok=True, mode=0o700)
         await stack.enter_async_context(FolderLock(admin_folder()))
         held: dict[CommandSession, TrustSet | None] = {}
@@ -101,20 +98,6 @@ async def provision(
                 elif refused := await link.client.trust.put(admin.trust):
                     raise CliError(f"{link.client.node} refused the change: {refused[0]}", Exit.REFUSED)
     console.output().one({"added": added}, lambda: f"added {', '.join(added) or 'nothing'}")
-
-
-async def _connect(stack: AsyncExitStack, settings: GlobalOptions) -> CommandSession:
-    """Wait for a node until the timeout: its container may have started only a moment before this one."""
-    from kvnode.client import Unavailable
-
-    deadline = anyio.current_time() + settings.timeout_s
-    while True:
-        try:
-            return await stack.enter_async_context(open_session(settings))
-        except Unavailable:
-            if anyio.current_time() >= deadline:
-                raise
-        await anyio.sleep(RETRY_S)
 
 
 def _rules(users: Sequence[tuple[str, str, Path]], grants: Sequence[tuple[str, str, str]]) -> dict[str, list[Any]]:

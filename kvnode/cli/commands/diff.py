@@ -64,7 +64,8 @@ async def _diff(console: Console, addresses: tuple[str, str], path: Path, limit:
 
     out = console.output()
     async with AsyncExitStack() as stack:
-        clients = [await stack.enter_async_context(sessions.open_client(a, console.timeout_s)) for a in addresses]
+        links = [await stack.enter_async_context(sessions.open_node(address, console)) for address in addresses]
+        clients = [link.client for link in links]
         sides = _Sides(clients, addresses)
         one, other = (client.inspection for client in clients)
         with anyio.fail_after(PATIENCE * console.timeout_s):

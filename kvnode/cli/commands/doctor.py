@@ -119,9 +119,12 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
     from kvnode.cli.commands.doctor_hosts import host_findings
     from kvnode.cli.commands.doctor_machine import machine_findings
 
-    address = console.node or (_address_of(config) if config else node_address(None))
+    given = console.node or (_address_of(config) if config else None)
+    address = node_address(given)
     try:
-        async with sessions.open_client(address, console.timeout_s) as client:
+        async with sessions.open_node(given, console) as link:
+            client = link.client
+            address = link.address
             answer = await client.inspection.diagnose(bundle=bundle)
             more = [_finding(*found) for found in (*await agent_findings(client), *await host_findings(client))]
             if house is not None or _is_here(address):
@@ -138,7 +141,7 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
         if getattr(error, "code", None) not in _GONE:
             raise
         why = str(error)
-        if _is_closed_to_us(address, error):
+        if sessions.shuts_us_out(address, error):
             return {"findings": [_needs_login(address)]}
     if house is None and config is None and os.path.exists(_HOUSE_FILE):  # noqa: ASYNC240  # once, in a command
         house = FilePath()
@@ -146,14 +149,6 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
     if house is not None or config is not None or _is_here(address):
         answer["findings"] += [_finding(*row) for row in await machine_findings(None, config, house)]
     return answer
-
-
-def _is_closed_to_us(address: str, error: BaseException) -> bool:
-    """Return True if a node runs at the address, and does not let this user in."""
-    socket = FilePath(address.removeprefix("unix:"))
-    if address.startswith("unix:") and is_served(socket) and not os.access(socket, os.W_OK):
-        return True
-    return "login_required" in getattr(error, "fields", {}).get("codes", ())
 
 
 def _needs_login(address: str) -> dict[str, Any]:

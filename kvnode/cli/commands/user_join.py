@@ -12,7 +12,7 @@ from kvnode.cli.command import command
 from kvnode.cli.connecting.address import DEFAULT_ADDRESS
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.trust.key_files import own_folder
+from kvnode.data.system.user_folders import own_key_folder
 
 
 @command("join", examples=("kv user join 7QW2KM-4HXT9B-3M8ZRC --node attic.lan:27590 --name eva",))
@@ -28,7 +28,7 @@ async def join(console: Console, code: str | None, name: str | None, folder: str
     from kvnode.security.identity import Identity
 
     secret = await read_code(code)
-    place = own_folder() if folder is None else Path(folder)
+    place = own_key_folder(os.environ) if folder is None else Path(folder)
     if (place / "key.pem").exists():
         raise CliError(f"a key already exists in {place}", Exit.REFUSED)
     who = name or getpass.getuser()

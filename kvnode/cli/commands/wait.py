@@ -99,13 +99,14 @@ async def _until_current(client: Client) -> dict[str, Any]:
 
 
 async def _keep_trying(console: Console, until: Callable[[Client], Awaitable[Any]], goal: str) -> Any:
+    from kvnode.cli.connecting.session import open_session
     from kvnode.client import Unavailable
 
     connected = warned = False
     with anyio.move_on_after(console.timeout_s if console.timeout_given else None):
         while True:
             try:
-                async with console.session() as link:
+                async with open_session(console, waits=False) as link:
                     try:
                         return await until(link.client)
                     finally:

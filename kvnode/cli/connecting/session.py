@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterable, AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import anyio
 
-from kvnode.cli.connecting.address import node_address
+from kvnode.cli.connecting.address import is_served, node_address
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.settings import GlobalOptions
-from kvnode.cli.trust.key_files import own_identity
 from kvnode.data.catching_up import catching_up
 
 if TYPE_CHECKING:
@@ -23,6 +24,9 @@ _T = TypeVar("_T")
 AUTHOR: Final = "kv"
 WRITE_GRACE_S: Final = 3.0
 """Extra time for the reply to a write. The node may use the whole timeout before it reports a missing ack."""
+RETRY_S: Final = 0.2
+LAST_ATTEMPT_S: Final = 1.0
+"""The least time for an attempt to connect, so that the last one still learns why it fails."""
 
 
 class CommandSession:
@@ -68,8 +72,8 @@ class CommandSession:
 
 
 @asynccontextmanager
-async def open_session(settings: GlobalOptions) -> AsyncIterator[CommandSession]:
-    """Connect to the node that `settings` selects."""
+async def open_session(settings: GlobalOptions, *, waits: bool | None = None) -> AsyncIterator[CommandSession]:
+    """Connect to the node that `settings` selects. See :func:`open_node` for `waits`."""
     from kvnode.client.api import observe_writes
     from kvnode.core.path import Path
 
@@ -78,15 +82,54 @@ async def open_session(settings: GlobalOptions) -> AsyncIterator[CommandSession]
             if len(op.path) >= 3 and op.path[0] == "agent" and op.value is not None:
                 settings.configured.add(Path(op.path))
 
-    address = node_address(settings.node)
-    async with open_client(address, settings.timeout_s) as client:
-        observe_writes(client, note_configuration)
+    async with open_node(settings.node, settings, waits=waits) as link:
+        observe_writes(link.client, note_configuration)
+        yield link
+
+
+@asynccontextmanager
+async def open_node(
+    given: str | None, settings: GlobalOptions, *, waits: bool | None = None
+) -> AsyncIterator[CommandSession]:
+    """Connect to the given node, or else the default one.
+
+    With `waits`, a node that has not started yet gets until the timeout. By default, ``--timeout`` turns that on.
+    """
+    from kvnode.client import Unavailable
+
+    if waits is None:
+        waits = settings.timeout_given
+    deadline = anyio.current_time() + settings.timeout_s
+    limit_s = settings.timeout_s
+    async with AsyncExitStack() as stack:
+        while True:
+            address = node_address(given)  # a starting node's socket appears only now
+            try:
+                client = await stack.enter_async_context(open_client(address, limit_s))
+                break
+            except Unavailable as error:
+                left_s = deadline - anyio.current_time()
+                if not waits or left_s <= 0:
+                    raise
+                if shuts_us_out(address, error) and node_address(given) == address:
+                    raise
+            await anyio.sleep(min(RETRY_S, left_s))
+            limit_s = min(settings.timeout_s, max(round(left_s, 1), LAST_ATTEMPT_S))
         yield CommandSession(client, address, settings.timeout_s)
+
+
+def shuts_us_out(address: str, error: BaseException) -> bool:
+    """Return True if a node runs at the address, and does not let this user in."""
+    socket = FilePath(address.removeprefix("unix:"))
+    if address.startswith("unix:") and is_served(socket) and not os.access(socket, os.W_OK):
+        return True
+    return "login_required" in getattr(error, "fields", {}).get("codes", ())
 
 
 @asynccontextmanager
 async def open_client(address: str, timeout_s: float) -> AsyncIterator[Client]:
     """Connect a client. Tests replace this function with a fake."""
+    from kvnode.cli.trust.key_files import own_identity
     from kvnode.client import KvError, connect
 
     identity = None if address.startswith("unix:") else own_identity()

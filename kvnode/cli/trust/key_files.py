@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kvnode.cli.errors import Exit, reported
-from kvnode.data.system.user_folders import config_home
+from kvnode.data.system.user_folders import config_home, own_key_folder
 
 if TYPE_CHECKING:
     from kvnode.security.identity import Identity
@@ -22,14 +22,9 @@ def admin_folder(environ: Mapping[str, str] = os.environ) -> Path:
     return config_home(environ) / "kvnode" / "admin"
 
 
-def own_folder(environ: Mapping[str, str] = os.environ) -> Path:
-    """Return the folder of the user's key, with which ``kv`` authenticates over the network."""
-    return admin_folder(environ).parent / "me"
-
-
 def own_identity() -> Identity | None:
     """Load the user's key and trust set, or return None if there is no key. Raises CliError for damaged files."""
-    folder = own_folder()
+    folder = own_key_folder(os.environ)
     if not (folder / "key.pem").exists():
         return None  # the usual case, which needs no imports
     from kvnode.security.identity import Identity, IdentityError

@@ -28,6 +28,11 @@ def config_home(environ: Mapping[str, str]) -> Path:
     return _chosen(environ, "XDG_CONFIG_HOME") or _home(environ) / ".config"
 
 
+def own_key_folder(environ: Mapping[str, str]) -> Path:
+    """Return the folder of the key with which this user's commands and scripts log in over the network."""
+    return config_home(environ) / "kvnode" / "me"
+
+
 def state_home(environ: Mapping[str, str]) -> Path:
     """Return the base folder of data."""
     return _chosen(environ, COMPOSE_DIR) or _chosen(environ, "XDG_STATE_HOME") or _home(environ) / ".local/state"

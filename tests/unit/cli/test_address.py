@@ -8,11 +8,12 @@ import pytest
 
 from kvnode.cli.connecting import address
 from kvnode.cli.errors import CliError, Exit
+from kvnode.service import local_node
 
 
 @pytest.fixture
 def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    monkeypatch.setattr(address, "SERVICE_DIR", str(tmp_path / "service"))
+    monkeypatch.setattr(local_node, "SERVICE_DIR", str(tmp_path / "service"))
     (tmp_path / "kvnode").mkdir()
     return tmp_path
 
@@ -68,11 +69,11 @@ def test_what_a_killed_node_left_does_not_count(runtime: Path) -> None:
 
 def test_a_node_of_another_user(runtime: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its socket is private. It may listen on loopback; if not, say what to type."""
-    monkeypatch.setattr(address, "CONFIGS", str(runtime))
+    monkeypatch.setattr(local_node, "CONFIGS", str(runtime))
     monkeypatch.setattr("os.access", lambda path, mode: Path(path).stem == "mine")
     with _listen(runtime / "kvnode/attic.sock"), socket.create_server(("127.0.0.1", 0)) as loopback:
-        monkeypatch.setattr(address, "DEFAULT_ADDRESS", f"127.0.0.1:{loopback.getsockname()[1]}")
-        assert _address(runtime) == address.DEFAULT_ADDRESS
+        monkeypatch.setattr(local_node, "DEFAULT_ADDRESS", f"127.0.0.1:{loopback.getsockname()[1]}")
+        assert _address(runtime) == local_node.DEFAULT_ADDRESS
         loopback.close()
         with pytest.raises(CliError, match="the node attic runs as another user; use kv --node with the address"):
             _address(runtime)
