@@ -56,7 +56,10 @@ class Command(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """An outcome, with the reason unless it is ``done``. `took` is the device's value after ``adjusted``."""
+    """An outcome, with the reason unless it is ``done``.
+
+    `took` is the device's value after ``adjusted``. After ``sent``, it is the number that went out, if that is rounded.
+    """
 
     outcome: Outcome
     message: str = ""

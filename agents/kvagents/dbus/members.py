@@ -35,6 +35,11 @@ class _Binding:
         self.feed = Feed(link, spec.input) if spec.input else None
         self.wake = anyio.Event()
         self._owner: str | None = None
+        self.signature: str | None = None
+        """The type of a property, once it has been set."""
+
+    def _round(self, raw: float) -> Any:
+        return raw if self.signature is None else from_dbus(to_variant(raw, self.signature))
 
     async def run(self) -> None:
         with self.bus.signals(self._dispatch):
@@ -44,7 +49,8 @@ class _Binding:
             async with anyio.create_task_group() as tasks:
                 if self.spec.output:
                     answer_s = ANSWER_S if self.feed and self.spec.role == "property" else 0.0
-                    tasks.start_soon(partial(drive, self.link, self.spec.output, self.apply, answer_s=answer_s))
+                    driving = partial(drive, answer_s=answer_s, rounds=self._round)
+                    tasks.start_soon(driving, self.link, self.spec.output, self.apply)
                 if self.feed:
                     await self._read(self.feed)
                 elif self.spec.output and self.spec.role == "property":
@@ -111,7 +117,8 @@ class _Property(_Binding):
         return value
 
     async def apply(self, command: Any) -> None:
-        body = [self.spec.interface, self.name, to_variant(command, (await self.get(self.name)).signature)]
+        self.signature = (await self.get(self.name)).signature
+        body = [self.spec.interface, self.name, to_variant(command, self.signature)]
         await self.bus.call(self.spec.service, self.object, f"{PROPERTIES}.Set", "ssv", body)
         self.wake.set()
 

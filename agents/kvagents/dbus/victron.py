@@ -89,6 +89,9 @@ async def run_item(spec: GxItem, link: Link) -> None:
     async def read() -> Any:
         return venus.items.get(spec.name)
 
+    def round_like_item(raw: float) -> float:
+        return round(raw) if type(venus.items.get(spec.name)) is int else raw
+
     with venus.listening(report, spec.name):
         if feed is None:
             link.works(link.path)
@@ -96,7 +99,7 @@ async def run_item(spec: GxItem, link: Link) -> None:
         if spec.output is None:
             await anyio.sleep_forever()
         else:
-            await drive(link, spec.output, partial(venus.set, spec.name), read=read)
+            await drive(link, spec.output, partial(venus.set, spec.name), read=read, rounds=round_like_item)
 
 
 def _show_state(link: Link, output: Output, value: Any) -> None:

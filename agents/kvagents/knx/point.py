@@ -11,6 +11,7 @@ import anyio
 from kvagents.framework import ConversionError, Failed, Feed, Link, Report, WatchItem
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.planning.profiles import TIMEOUT_S
+from kvagents.framework.planning.rounding import as_written
 from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text
@@ -137,6 +138,7 @@ class ServedPoint:
                         patience_s=self._patience_s,
                         ask=self._ask,
                         cooldown_s=point.cooldown_s,
+                        rounds=self._round if point.shift is None else None,
                     )
                 await anyio.sleep_forever()
         finally:
@@ -259,7 +261,7 @@ class ServedPoint:
         if point.state_address == point.address:
             self._state = self._reported = payload
             if self._feed is not None and not self._is_lost:
-                self._feed.tell(value)  # the bus does not echo our own telegrams
+                self._feed.tell(as_written(value, self._round))  # the bus does not echo our own telegrams
             return None
         is_action = point.output is not None and point.output.rules.is_action
         is_prompt = point.confirm and not is_action and not self._patience_s
@@ -270,6 +272,9 @@ class ServedPoint:
             return self._point.datapoint.encode(value)
         except ValueError as error:
             raise Failed("value", str(error)) from None
+
+    def _round(self, raw: float) -> Any:
+        return self._point.datapoint.decode(self._encode(raw))
 
     async def _send(self, payload: Payload) -> None:
         self._heard = anyio.Event()

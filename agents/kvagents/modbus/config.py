@@ -165,7 +165,7 @@ def _applicable(config: Config, path: Path) -> dict[str, Any]:
         return config.inherited(path, (*_FOR_NUMBERS, "missing", "length", "type", "bit"))
     if is_one_bit or type == "bit":
         return config.inherited(path, (*_FOR_NUMBERS, "missing", "length", *(() if type == "bit" else ("type",))))
-    return config.inherited(path, (*_FOR_NUMBERS, "bit") if type == "text" else ("length",))
+    return config.inherited(path, (*_FOR_NUMBERS, "bit", "order") if type == "text" else ("length",))
 
 
 def read_missing(attributes: Mapping[str, Any]) -> tuple[Any, ...]:

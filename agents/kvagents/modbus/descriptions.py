@@ -139,6 +139,8 @@ def describe(data: Any, name: str) -> Description:
         attributes = own | _checked(name, text, given, PACE | VALUE | {WRITE, "unit_id"})
         if "register" not in attributes and "sunspec" not in attributes:
             raise DescriptionError(f"{name}: {text}: register is missing")
+        if str(attributes.get("type")).lower() == "text" and "order" not in given:
+            attributes.pop("order", None)  # the default is meant for numbers
         write = attributes.pop(WRITE, defaults.get(WRITE, False))
         if write:
             writable.add(path)

@@ -50,7 +50,13 @@ async def _serve(point: ModbusPoint, poller: Poller, link: Link, wear: Wear) -> 
                 if read is not None:
                     tasks.start_soon(follow_read_back, link, point.output, read, point.interval_s)
                 await drive(
-                    link, point.output, commands.apply, read=read, read_back=commands.read_back, sends_once=is_bit
+                    link,
+                    point.output,
+                    commands.apply,
+                    read=read,
+                    read_back=commands.read_back,
+                    sends_once=is_bit,
+                    rounds=commands.round,
                 )
 
 
@@ -73,6 +79,9 @@ class _Commands:
             message = f"{self._point.register} {ADVICE}"
             self._link.failed(self._point.path / FLASH, "flash_wear", message, Severity.WARNING)
         return self._answer
+
+    def round(self, raw: float) -> Any:
+        return self._writer.round(raw)
 
     async def read_back(self, raw: Any) -> Any:
         answer = await self._writer.read_back(raw)

@@ -78,7 +78,8 @@ def read_served(
 
 
 def _read_point(config: Config, path: Path) -> ServedPoint | None:
-    attributes: dict[str, Any] = config.inherited(path)
+    is_text = str(config.attribute(path, "type")).lower() == "text"
+    attributes: dict[str, Any] = config.inherited(path, ("order",) if is_text else ())
     if "sunspec" in attributes:
         raise AttributeProblem("sunspec", "is not supported for served registers")
     if "register" not in attributes:

@@ -11,6 +11,7 @@ import anyio
 from kvagents.framework import NOTHING, Failed, shown
 from kvagents.framework.driving.obedience import read_until
 from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.framework.planning.rounding import as_written
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell, Words
 from kvagents.modbus.config import ModbusPoint
@@ -38,12 +39,12 @@ async def write_point(master: Master, point: ModbusPoint, raw: Any, budget: Flas
     """
     writer = PointWriter(master, point, budget)
     answer = await writer.write(raw)
-    if answer is None or answer == raw:
-        return answer
-    try:
-        return await read_until(raw, partial(writer.read_back, raw))
-    except Failed:
-        return None
+    if answer is not None and answer != raw:
+        try:
+            answer = await read_until(raw, partial(writer.read_back, raw))
+        except Failed:
+            return None
+    return as_written(raw, writer.round) if answer == raw else answer
 
 
 class PointWriter:
@@ -56,6 +57,16 @@ class PointWriter:
         self._mask = ALL_BITS
         self._expected: Any = None
         """The last command, as the register holds it."""
+        self._factor: Words = {}
+        """The scale factor at the last write."""
+
+    def round(self, raw: float) -> Any:
+        """Return a number as the register holds it, or None if that is not known."""
+        point = self.point
+        if point.writes or (point.factor is not None and not self._factor):
+            return None
+        words = point.register.placed(point.cell.encode(raw, self._factor))
+        return point.cell.value({**self._factor, point.register: words})
 
     async def write(self, raw: Any) -> Any:
         """Write a converted command. Return the first read-back, or None if there is none."""
@@ -66,6 +77,7 @@ class PointWriter:
             raise ValueProblem(f"{register}: expected a number, not {shown(raw)}")
         _check_range(point, raw)
         held = {} if point.factor is None else await _read(self._master, Cell(point.factor))
+        self._factor = held
         words = point.cell.encode(raw, held)
         writes = _several(point, raw) if point.writes else [(register, words)]
         self._mask = _bits_to_write(point, words)

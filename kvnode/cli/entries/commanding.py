@@ -44,6 +44,8 @@ async def command_point(
     row = written_row(path, written) | {"command": str(target)} | result.row()
     if result.outcome is Outcome.ADJUSTED and result.took is not None:
         out.one(row, lambda: f"{path} = {short_value(result.took)}  (adjusted from {short_value(value)})")
+    elif result.outcome is Outcome.SENT and result.took is not None and not result.message:
+        out.one(row, lambda: f"{path} = {short_value(result.took)}  (sent, rounded from {short_value(value)})")
     elif result.is_carried_out:
         out.one(row, lambda: f"{asked}  ({result})")
     else:

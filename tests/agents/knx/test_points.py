@@ -93,6 +93,15 @@ async def test_invert_applies_in_both_directions(wire: Wire):
         assert kv.at("v") is False
 
 
+async def test_a_command_without_a_status_shows_the_number_that_went_out(wire: Wire):
+    async with running(kv := point("8.001", dest="v", src="set", read=False)):
+        await command(kv, 7.7)
+        (telegram,) = wire.sent
+        written = Datapoint("8.001").decode(telegram.value)
+        last = kv.at("@.commands.knx.t.set")["last"]
+        assert (kv.written("v"), last["outcome"], last["took"]) == ([written], "sent", written)
+
+
 async def test_respond_answers_from_the_tree(wire: Wire):
     async with running(kv := point("9.001", src="set", respond=True)):
         await command(kv, 21.5)
@@ -129,7 +138,7 @@ async def test_a_command_overtakes_the_initial_reads(wire: Wire):
 @pytest.mark.parametrize(
     ("entry", "before", "reports", "outcome"),
     [
-        pytest.param({}, 0, [33], "done", id="rounded"),
+        pytest.param({}, 0, [33], "adjusted", id="rounded"),
         pytest.param({}, 0, [*range(3, 34, 3)], "done", id="fading"),
         pytest.param({}, 33, [], "done", id="already there"),
         pytest.param({"kind": "cover"}, 0, [], "sent", id="cover"),
@@ -141,7 +150,7 @@ async def test_a_command_overtakes_the_initial_reads(wire: Wire):
 async def test_confirmation(wire: Wire, entry: dict[str, Any], before: int, reports: list[int], outcome: str):
     async with running(kv := point("5.001", src="set", state_address="1/1/1", **entry)):
         await wire.say("1/1/1", write("5.001", before))
-        await command(kv, 33.1)
+        await command(kv, 33.1 if reports == [33] else 33)
         for value in reports:
             await wire.say("1/1/1", write("5.001", value))
         await anyio.sleep(4)

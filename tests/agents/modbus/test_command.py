@@ -50,9 +50,14 @@ def test_write(kv_here: Kv, device: Server):
     done = kv_here("modbus", "write", device.address, "15", "-5", "--type", "s16")
     assert done.out == "15 is -5 now\n"
     assert device.units[0].holding[15] == 0xFFFB
+    assert kv_here("modbus", "write", device.address, "15", "-1.5", "--type", "s16").out == "15 is -2 now\n"
     assert kv_here("modbus", "write", device.address, "15", "70000").err == (
         "kv: holding 15 of unit 1: 70000 does not fit into u16\n"
     )
+
+
+def test_write_rounds_a_range_of_bits(kv_here: Kv, device: Server):
+    assert kv_here("modbus", "write", device.address, "15", "6.7", "--bit", "4-11").out == "15 is 7 now\n"
 
 
 def test_dump(kv_here: Kv, device: Server):

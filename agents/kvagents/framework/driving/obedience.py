@@ -21,11 +21,10 @@ from kvagents.framework.driving.target import PROTECTIVE
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.profiles import STOP
+from kvagents.framework.planning.rounding import SINGLE_PRECISION
 from kvagents.framework.supervision.connection import Lost
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.wakeup import Wakeup
-
-SINGLE_PRECISION: Final = 1e-6
 
 Read = Callable[[], Awaitable[Any]]
 

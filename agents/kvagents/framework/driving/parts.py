@@ -269,6 +269,8 @@ class PartState:
         if command is None:
             return
         holder = command.holder
+        if holder is None or not command.is_automatic:  # a control loop's result stands for many numbers
+            result = self.traits.profile.with_rounding(command.value, result)
         if holder is not None and (known := self.result(command)) is not None and known.outcome is result.outcome:
             return
         last = self.records.current.last

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import Any, Final
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
 
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.deadband import is_number
@@ -18,6 +18,9 @@ from kvnode.model.device_model.model import Device
 from kvnode.model.device_model.roles import PartRole
 from kvnode.model.outcomes import Outcome, Result
 from kvnode.model.sources import PartOf
+
+if TYPE_CHECKING:
+    from kvagents.framework.planning.rounding import Rounding
 
 MAIN: Final = ""
 """The name of the part that stands for the whole device, such as a lamp's switch or a blind's position."""
@@ -83,6 +86,7 @@ class Profile:
     opens_a_way: bool = False
     unit: str | None = None
     is_opener: bool = False
+    rounding: Rounding | None = field(default=None, compare=False)
 
     @property
     def is_temperature(self) -> bool:
@@ -155,8 +159,26 @@ class Profile:
             return Fade.from_value(value) if self.name == FADE else None
         return None
 
+    def written(self, value: Any) -> Any:
+        """Return what the bus carries of a value."""
+        return value if self.rounding is None else self.rounding.of(value)
+
     def is_close(self, wanted: Any, found: Any) -> bool:
-        """Return True if `found` is `wanted` as the device rounds and spells it."""
+        """Return True if `found` is `wanted` as the bus and the device round and spell it."""
+        if self._is_alike(wanted, found):
+            return True
+        return self.rounding is not None and self._is_alike(self.rounding.of(wanted), found)
+
+    def with_rounding(self, wanted: Any, result: Result) -> Result:
+        """Add the number that was written to the result of a command, if the bus could not carry the wanted one."""
+        written = self.written(wanted)
+        if written is wanted or written == wanted:
+            return result
+        if result.outcome is Outcome.DONE:
+            return Result(Outcome.ADJUSTED, f"{shown(wanted)} was rounded to {shown(written)}", written)
+        return Result(Outcome.SENT, took=written) if result == Result(Outcome.SENT) else result
+
+    def _is_alike(self, wanted: Any, found: Any) -> bool:
         if self.name == "colour":
             wanted = as_colour(wanted)
             found = as_colour(found)

@@ -97,6 +97,7 @@ def specs_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any])
     if "device" in entry:
         no_effect("--type", "--register-type", "--order", "--bit", "--length", when="with --device")
         return _planned({HERE: {**entry, "device": device_of(entry["device"]), "points": list(registers or ("#",))}})
+    own = {"order": entry.pop("order")} if "order" in entry else {}  # a text would not inherit it
     entries: dict[Path, Any] = {HERE: entry}
     for text in registers:
         first, _, last = text.partition("-")
@@ -105,7 +106,7 @@ def specs_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any])
         if int(last or first) > LAST_ADDRESS:
             raise click.UsageError(f"register: expected an integer from 0 to {LAST_ADDRESS}, not {last or first}")
         for number in range(int(first), int(last or first) + 1):
-            entries[HERE / str(number)] = {"register": number}
+            entries[HERE / str(number)] = {"register": number, **own}
     if len(entries) == 1:
         raise click.UsageError("specify registers or --device")
     return _planned(entries)
