@@ -136,6 +136,8 @@ def _read(config: Config, path: Path) -> Binding | None:
         raise AttributeProblem(role, f"needs {needed}, such as dest: home.battery.alarm")
     if role == "item":
         name = _checked("item", attributes["item"].strip("/"), ITEM.fullmatch, "vebus/276/Mode")
+        if input is not None and "stale_after" not in attributes:  # the GX never repeats, and knows a dead sensor
+            input = replace(input, stale_after_s=None)
         return GxItem(origin, address, name, input, output)
     return Member(origin, address, role, *_target(attributes, role), *_call(attributes), input, output)
 

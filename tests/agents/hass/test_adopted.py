@@ -225,6 +225,23 @@ async def test_readings_commands_and_renames(node: NodeProcess, tmp_path: FilePa
 
 @pytest.mark.anyio
 @pytest.mark.integration
+async def test_a_restart_does_not_renew_the_last_state_of_a_thermometer(node: NodeProcess, tmp_path: FilePath):
+    writes = []
+    for watts in (1, 2):
+        api = FakeApi()
+        api.add("sensor.attic", "20", device_class="temperature", unit_of_measurement="°C")
+        api.add("sensor.mains", "0", device_class="power", unit_of_measurement="W")
+        async with following(api, node, "frozen", tmp_path, TOKEN) as kv:
+            await until(kv, P("frozen.mains"), lambda value: value == 0)
+            await api.change("sensor.mains", str(watts))
+            await until(kv, P("frozen.mains"), bool)
+            assert (await kv.get(SOURCES / P("frozen.attic"))).value["stale_after"] == 25 * 3600
+            writes.append((await kv.get("frozen.attic")).dot)
+    assert writes[0] == writes[1]
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
 async def test_an_outage_loses_the_points_and_presses_nothing(node: NodeProcess, tmp_path: FilePath):
     api = FakeApi()
     api.add("event.bell", "2026-01-01T00:00:00Z", event_type="old")

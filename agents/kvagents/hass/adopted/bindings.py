@@ -110,6 +110,12 @@ class AdoptedPoint:
             value = as_number_if_possible(value)
         return to_unit(value, self._unit_there(state), self._unit)
 
+    @property
+    def _may_be_old(self) -> bool:
+        """True if the first state of a connection must not renew the value, since a dead sensor keeps its last."""
+        input = self._spec.input
+        return input is not None and input.stale_after_s is not None and input.set is None
+
     def _hear(self, before: EntityState | None, after: EntityState | None) -> None:
         try:
             state = self._reachable(after)
@@ -128,7 +134,7 @@ class AdoptedPoint:
         elif value is None:
             self._feed.unavailable()
         else:
-            self._feed.tell(value)
+            self._feed.tell(value, is_cached=before is None and self._may_be_old)
 
     async def _apply(self, value: Any) -> Any:
         """Call the service. Home Assistant reports success even for a missing entity, so only the state confirms."""
