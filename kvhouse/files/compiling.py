@@ -7,7 +7,7 @@ value's binding lies directly below its agent key, so that it inherits nothing b
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import cache
 from ipaddress import IPv4Address
@@ -338,7 +338,8 @@ class _Compiler:
         self._house.zone = zone.value
         for root in self._house.agents:
             own = self._house.entries.get(root, {})
-            if isinstance(own, dict) and _has_zone(self._kind(str(root[1]))):
+            entries = (entry for path, entry in self._house.entries.items() if path.is_below(root))
+            if isinstance(own, dict) and _has_zone(self._kind(str(root[1])), entries):
                 self._house.entries[root] = {"zone": zone.value} | own
 
 
@@ -349,11 +350,16 @@ def _loaded(name: str) -> AgentKind[Any] | None:
         return None
 
 
-def _has_zone(kind: AgentKind[Any] | None) -> bool:
+def _has_zone(kind: AgentKind[Any] | None, entries: Iterable[Any]) -> bool:
+    """Return True if an agent takes a zone. Its schema may limit that to agents with a certain attribute."""
     if kind is None:
         return False
-    is_option = any(option.key == "zone" for option in kind.options)
-    return is_option or (kind.schema is not None and "zone" in read_schema(kind.schema)["properties"])
+    if any(option.key == "zone" for option in kind.options):
+        return True
+    zone = None if kind.schema is None else read_schema(kind.schema)["properties"].get("zone")
+    if zone is None or "x-only-for" not in zone:
+        return zone is not None
+    return any(isinstance(entry, dict) and zone["x-only-for"] in entry for entry in entries)
 
 
 def _check_icon(name: str | None) -> None:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from xknx.dpt.dpt import DPTBase
 
 from kvagents.knx.config import DEFAULT_PORT
-from kvagents.knx.datapoints import address_pattern, kind_of, type_number
+from kvagents.knx.datapoints import address_number, address_pattern, address_text, kind_of, type_number
 from kvagents.modbus.importing.draft import flag, number, require_known
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, mapping, require_readable, seconds
 from kvagents.rules.home_assistant.triggers import TELEGRAM
@@ -57,6 +57,7 @@ def add_knx(draft: Draft) -> None:
     """Add the entities of all ``knx:`` sections, and their agent."""
     settings: dict[str, Any] = {}
     events: dict[str, Any] = {}
+    clock: dict[str, list[str]] = {}
     for key, given in draft.source.items("knx"):
         if key in _DOMAINS or key == "knx":
             draft.add_all("knx", key, draft.source.revealed(given), _convert)
@@ -65,16 +66,37 @@ def add_knx(draft: Draft) -> None:
             settings = {"connection_type": key} | (revealed if isinstance(revealed, dict) else {})
         elif key in ("event", "event_filter"):
             events |= _events(draft.source.revealed(given), draft.left)
+        elif key == "expose":
+            _add_clock(draft.source.revealed(given), clock, draft.left)
         else:
-            hint = "; see Buttons and displays in the KNX guide" if key == "expose" else ""
-            draft.left.append(f"knx: {key}: not imported{hint}")
+            draft.left.append(f"knx: {key}: not imported")
     for stored in draft.source.integrations:
         if stored.get("domain") == "knx":
             settings = mapping(stored.get("data"))
     draft.left += [f"knx: {id}: it is not in the YAML files" for id in draft.unmatched("knx")]
-    if settings or events or any(entity.section == "knx" for entity in draft.entities):
+    if settings or events or clock or any(entity.section == "knx" for entity in draft.entities):
         draft.agents["knx"] = _bus(settings, draft.pending) | ({"events": events} if events else {})
+        if clock:
+            draft.agents["knx"]["clock"] = {part: texts if texts[1:] else texts[0] for part, texts in clock.items()}
         _add_keys(draft, settings)
+
+
+def _add_clock(exposed: Any, clock: dict[str, list[str]], left: list[str]) -> None:
+    """Add the addresses to which Home Assistant sends the time, and note the other exposed values."""
+    for given in listed(exposed):
+        try:
+            item = mapping(given)
+            part = str(item.get("type")).lower()
+            if part not in ("time", "date", "datetime") or "entity_id" in item:
+                name = item.get("entity_id", item.get("address"))
+                raise ValueError(f"{name}: not imported; see Buttons and displays in the KNX guide")
+            require_readable([item.get("address")])
+            address = address_text(address_number(str(item.get("address"))))
+            if any(address in addresses for addresses in clock.values()):
+                raise ValueError(f"{address} is listed twice")
+            clock.setdefault(part, []).append(address)
+        except (ValueError, Unsupported) as error:
+            left.append(f"knx: expose: {error}")
 
 
 def _add_keys(draft: Draft, settings: Mapping[str, Any]) -> None:

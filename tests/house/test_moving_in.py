@@ -161,6 +161,21 @@ def test_passive_knx_addresses_are_listened_to(tmp_path: Path) -> None:
     assert found.left == []
 
 
+def test_the_time_that_home_assistant_sends_becomes_the_clock_of_the_bus(tmp_path: Path) -> None:
+    configuration = """
+    knx:
+      expose:
+        - {type: time, address: 0/0/1}
+        - {type: time, address: 1/0/1}
+        - {type: datetime, address: 0/0/3}
+        - {type: temperature, entity_id: sensor.outside, address: 0/0/4}
+    """
+    found = imported(tmp_path, configuration)
+    agents = parse("house.yaml", found.texts["house.yaml"])[0]["agents"]
+    assert agents["knx"]["clock"] == {"time": ["0/0/1", "1/0/1"], "datetime": "0/0/3"}
+    assert [line.split(": ")[2] for line in found.left] == ["sensor.outside"]
+
+
 def test_the_other_platforms_of_knx(tmp_path: Path) -> None:
     configuration = """
     knx:

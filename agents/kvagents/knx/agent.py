@@ -25,12 +25,24 @@ from kvagents.framework import (
     Terms,
     Tie,
     Use,
+    Withheld,
     checker_for,
     network_bus,
     valid_text,
 )
 from kvagents.knx.bus import connected
-from kvagents.knx.config import EVENT, SEND, Binding, Bus, KnxPoint, TelegramExchange, TelegramLog, parse_host, plan
+from kvagents.knx.config import (
+    EVENT,
+    SEND,
+    Binding,
+    Bus,
+    BusClock,
+    KnxPoint,
+    TelegramExchange,
+    TelegramLog,
+    parse_host,
+    plan,
+)
 from kvagents.knx.exchange import Exchange, send_source
 from kvagents.knx.keys import secrets_of
 from kvagents.knx.point import ServedPoint
@@ -123,15 +135,21 @@ class Knx(AgentKind[Binding]):
         """The group address. Another gateway leads to the same device."""
         return str(spec.address) if isinstance(spec, KnxPoint) else None
 
-    def in_trial(self, path: Path, spec: Binding) -> Binding:
-        """Leave read requests to the old controller."""
+    def in_trial(self, path: Path, spec: Binding) -> Binding | Withheld:
+        """Leave read requests and the time to the old controller."""
+        if isinstance(spec, BusClock):
+            return Withheld("the old controller is still the clock of the bus")
         return replace(spec, respond=False) if isinstance(spec, KnxPoint) else spec
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
-        """Serve one group address, keep the log, or exchange single telegrams."""
+        """Serve one group address, keep the log, exchange single telegrams, or send the time."""
         if isinstance(spec, TelegramLog):
             await keep_log(spec, link, link.shared)
         elif isinstance(spec, TelegramExchange):
             await Exchange(spec, link, link.shared).run()
+        elif isinstance(spec, BusClock):
+            from kvagents.knx.clock import TimeSender
+
+            await TimeSender(spec, link, link.shared).run()
         else:
             await served(spec, link, link.shared).run()

@@ -179,7 +179,17 @@ class TelegramExchange:
     elsewhere: frozenset[int] = frozenset()
 
 
-Binding = KnxPoint | TelegramLog | TelegramExchange
+@dataclass(frozen=True, slots=True)
+class BusClock:
+    """The addresses that are sent the time in a `zone`, each with its part: ``time``, ``date`` or ``datetime``."""
+
+    bus_path: Path
+    bus: Bus
+    parts: tuple[tuple[int, str], ...]
+    zone: str
+
+
+Binding = KnxPoint | TelegramLog | TelegramExchange | BusClock
 
 
 def plan(config: Config, checker: Checker) -> Plan[Binding]:
@@ -202,9 +212,13 @@ def plan(config: Config, checker: Checker) -> Plan[Binding]:
         exchanges = read_bindings(good, _read_exchange)
     sends = frozenset(address for exchange in exchanges.bindings.values() for address in exchange.sends)
     exchanged = {path / "single telegrams": replace(one, elsewhere=sends) for path, one in exchanges.bindings.items()}
+    clocks: Plan[BusClock] = Plan({})
+    if any("clock" in good.own(path) for path in good):
+        clocks = read_bindings(good, _read_clock)
+    timed = {path / "bus clock": clock for path, clock in clocks.bindings.items()}
     return Plan(
-        {**points.bindings, **logs.bindings, **exchanged},
-        tuple(dict.fromkeys((*problems, *points.problems, *logs.problems, *exchanges.problems))),
+        {**points.bindings, **logs.bindings, **exchanged, **timed},
+        tuple(dict.fromkeys((*problems, *points.problems, *logs.problems, *exchanges.problems, *clocks.problems))),
         volatile=tuple(f"{log.dest}.#" for log in logs.bindings.values()),
     )
 
@@ -241,6 +255,21 @@ def _read_exchange(config: Config, path: Path) -> TelegramExchange | None:
     with attribute_errors("sends"):
         sends = frozenset(address_number(str(text)) for text in own.get("sends", ()))
     return TelegramExchange(bus_path, bus, events, sends)
+
+
+def _read_clock(config: Config, path: Path) -> BusClock | None:
+    given = config.own(path).get("clock")
+    if given is None:
+        return None
+    from kvagents.framework.planning.time_attributes import read_place
+
+    bus_path, bus = read_bus(config, path)
+    if bus_path != path:
+        raise AttributeProblem("clock", "must be set on the bus's entry, which has host or routing")
+    parts = [(address, part) for part in given for address in _read_addresses(given[part], "clock")]
+    if len(dict(parts)) < len(parts):
+        raise AttributeProblem("clock", "time, date and datetime each need an address of their own")
+    return BusClock(bus_path, bus, tuple(parts), read_place(config.inherited(path), needs_zone=True).zone)
 
 
 def _with_devices(config: Config) -> Config:
