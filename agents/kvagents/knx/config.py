@@ -29,8 +29,8 @@ from kvagents.framework import (
     read_input,
     read_output,
     read_path,
+    usual_silence_s,
 )
-from kvagents.framework.planning.attributes import usual_silence_s
 from kvagents.knx.datapoints import Datapoint, address_number, address_pattern, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.text.host_port import split_host
