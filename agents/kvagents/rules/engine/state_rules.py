@@ -149,7 +149,7 @@ class StateRules:
             running.status.note(cause=f"until {rule.until.text}")
             is_over = self._facts.is_reached(rule, rule.until, state.since or now, now, {})
             running.status.on_result(rule.until, is_over)
-            return not is_over
+            return not is_over or (rule.is_safety and self._would_cycle(rule, now))
         running.status.note(cause=f"during {rule.during_text}", reason=f"it is {rule.during_text}")
         if rule.condition is not None:
             running.status.note(cause=f"while {rule.condition.text}")
@@ -160,11 +160,28 @@ class StateRules:
             running.status.on_result(rule.condition, holds)
             if not holds:
                 return False
-        if has_begun or rule.only_if is None:
-            return True
-        holds = self._facts.holds(rule, rule.only_if, now, {})
-        running.status.on_result(rule.only_if, holds)
-        return holds
+        if not has_begun and rule.only_if is not None:
+            holds = self._facts.holds(rule, rule.only_if, now, {})
+            running.status.on_result(rule.only_if, holds)
+            if not holds:
+                return False
+        if rule.until is not None and not rule.is_safety and self._would_cycle(rule, now):
+            running.status.on_result(rule.until, True)
+            return False
+        return True
+
+    def _would_cycle(self, rule: Rule, now: datetime) -> bool:
+        """Return True if the rule would end as soon as it has begun, and begin again as soon as it has ended."""
+        if rule.until is None or rule.for_s or rule.linger_s:
+            return False
+        try:
+            if rule.condition is not None and not self._facts.begins_again(rule, rule.condition, now, now):
+                return False
+            if rule.only_if is not None and not self._facts.holds(rule, rule.only_if, now, {}):
+                return False
+            return self._facts.is_reached(rule, rule.until, now, now, {})
+        except Unknown:
+            return False
 
     def _is_during(self, running: Running, now: datetime) -> bool:
         """Return True inside a span of ``during``, and set the timer for the next start or end. Raises Unknown."""
