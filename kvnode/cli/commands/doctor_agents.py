@@ -197,5 +197,6 @@ async def _far_rules(client: Client) -> AsyncIterator[Finding]:
         async for row in rows:
             command, decision = Path(row.path[len(COMMANDS) + 2 :]), Decision.from_record(row.value)
             for agent in sorted(setters.get(command, ())) if decision and decision.fail_safe else ():
-                if found := far_rules(command, [row.node], agent, hosts.get(agent, ())):
+                output = command.parent if command[-1] == "set" else command
+                if found := far_rules(output, [row.node], agent, hosts.get(agent, ())):
                     yield "warning", "agents", *found

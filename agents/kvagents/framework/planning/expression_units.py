@@ -34,6 +34,23 @@ def results_of(node: ast.expr) -> list[ast.expr]:
     return [node]
 
 
+def how_to_convert(value: object, unit: str) -> str:
+    """Return the advice for a value that is needed in another unit. A new ``unit`` alone would only relabel it."""
+    return f"convert {value} where it is read, with scale or expr, and then give it unit: {unit}"
+
+
+def _how_to_match(operands: Mapping[str, ast.expr], result: Domain) -> str:
+    """Advise converting one of two operands, given by their units: to the unit of the result, or the smaller one."""
+    unit, other = operands
+    if result.unit == other or (result.unit != unit and (scale_between(other, unit) or 1) < 1):
+        unit, other = other, unit
+    text = text_of(operands[other])
+    if unit in DEGREES:
+        return how_to_convert(text, unit)
+    term = f"({text})" if isinstance(operands[other], ast.BinOp) else text
+    return f"write {term} * {scale_between(other, unit):.15g} in place of {text}"
+
+
 class UnitConversion:
     """Rewrites the `tree` of an expression whose result goes to `result`. Raises :class:`Misfit` if it cannot run."""
 
@@ -91,7 +108,7 @@ class UnitConversion:
             mismatch = f"{text_of(left)} is in {left_unit}, but {text_of(right)} is in {right_unit}"
             are_names = isinstance(left, ast.Name) and isinstance(right, ast.Name)
             if scale not in (None, 1):
-                yield f"{mismatch}: give both values one unit, such as unit: {left_unit}"
+                yield f"{mismatch}: {_how_to_match({left_unit: left, right_unit: right}, result)}"
             elif scale is None and are_names and isinstance(node, (ast.Compare, ast.BinOp)):
                 yield mismatch
 

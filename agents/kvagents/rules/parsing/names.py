@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
 from kvagents.framework.planning.expression import Expression, names_in, with_names
+from kvagents.framework.planning.expression_units import how_to_convert
 from kvagents.framework.planning.moments import DAYS
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.parsing.catalogue import PARTS, Catalogue, Selection, pattern_of
@@ -221,7 +222,7 @@ class Names:
         for unit, other in combinations(by_unit, 2):
             if scale_between(unit, other) not in (None, 1):
                 mixture = f"{by_unit[unit]} in {unit} and {by_unit[other]} in {other}"
-                self.report(key, f"{name} mixes {mixture}: give both values one unit, such as unit: {unit}")
+                self.report(key, f"{name} mixes {mixture}: {how_to_convert(by_unit[other], str(unit))}")
 
     def _in_room(self, name: str, *, to_set: bool = False) -> list[Match]:
         first, dot, _ = name.partition(".")
