@@ -16,7 +16,7 @@ from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord, Severity
 from kvnode.data.text.times import rfc3339
 
-from .sources import MISSED, Computed, Quality, Source, Withdrawn, state_of
+from .sources import MISSED, SILENT_S, Computed, Quality, Source, Withdrawn, state_of
 
 STARTING: Final = timedelta(seconds=10)
 """An agent has this long after its start to confirm the values that an earlier run left."""
@@ -295,7 +295,10 @@ def _of_lease(written: Version) -> Verdict | None:
 
 
 def _awaits_confirmation(source: Source, written: Version | None, status: AgentStatus, now: datetime) -> bool:
-    """Return True while a starting agent has yet to report the value. One within its age limit stays good."""
+    """Return True while a starting agent has yet to report the value.
+
+    One within its age limit stays good, unless that limit is too long to say anything about the present.
+    """
     started = _time(status.entry, "since")
     if started is None or abs(now - started) >= STARTING:
         return False
@@ -305,4 +308,6 @@ def _awaits_confirmation(source: Source, written: Version | None, status: AgentS
         return True
     if written.time + _ROUNDING > started:
         return False
-    return source.stale_after_s is None or source.is_stale(written.time, now)
+    if source.stale_after_s is None or source.stale_after_s >= SILENT_S:
+        return True
+    return source.is_stale(written.time, now)

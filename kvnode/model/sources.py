@@ -24,6 +24,8 @@ T = TypeVar("T")
 STATUS: Final = Path(("@", "status", "agent"))
 MISSED: Final = 2.5
 """An agent counts as lost when its status is older than this many reporting intervals."""
+SILENT_S: Final = 25 * 3600.0
+"""The silence after which a sensor counts as dead. Zigbee2MQTT uses the same for devices with a battery."""
 
 LEVEL: Final = "level"
 """A command that names a state to reach."""
