@@ -14,9 +14,20 @@ pytestmark = pytest.mark.slow
 
 ROWS = list(rows())
 LISTED = listed()
+LONG = (
+    "a run that was cut short is given up",
+    "a meter promises the readings that ems needs",
+    "a cable that loses packets is mended",
+    "a loop gets the limits of its device",
+    "a locked battery is unlocked",
+)
 
 
-@pytest.mark.parametrize("row", ROWS, ids=[row.name for row in ROWS])
+def case(row: Row):
+    return pytest.param(row, id=row.name, marks=pytest.mark.proof if row.name in LONG else ())
+
+
+@pytest.mark.parametrize("row", [case(row) for row in ROWS])
 def test_following_the_remedy(row: Row, tmp_path: Path) -> None:
     heard = "\n".join(follow(row, tmp_path))
     assert heard
@@ -30,4 +41,4 @@ def test_each_remedy_of_plan_and_doctor_has_a_row_or_a_reason() -> None:
     assert not unlisted, "add a row for these, and list them in remedies.txt"
     assert not LISTED.keys() - {remedy.text for remedy in found}, "these have left the source"
     followed = {heading.removeprefix("== ") for heading in LISTED.values() if heading.startswith("== ")}
-    assert followed <= {row.name for row in ROWS}
+    assert followed.union(LONG) <= {row.name for row in ROWS}
