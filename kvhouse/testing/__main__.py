@@ -32,6 +32,7 @@ from . import (
     generate_gateways,
     generate_mechanisms,
     generate_meetings,
+    generate_owners,
     generate_rivals,
     generate_sites,
     generate_standbys,
@@ -59,6 +60,7 @@ _ALL_FAMILIES: Final = _FAMILIES | {
     "derived": generate_derived.generate,
     "trials": generate_trials.generate,
     "edits": generate_edits.generate,
+    "owners": generate_owners.generate,
     "sites": generate_sites.generate,
 }
 

@@ -81,7 +81,7 @@ def _false_holds(journal: Journal) -> Iterator[str]:
         begin = look.time - REACTION_S
         end = look.time + REACTION_S
         faults = [fault for fault in journal.troubles(begin, end) if not fault.program.startswith("rules/")]
-        has_error = any(not path.startswith("rules.") for path in look.errors)
+        has_error = any(not path.startswith("rules.") or "not_held" in text for path, text in look.errors.items())
         if faults or has_error:
             continue
         for path, value in look.holds.items():

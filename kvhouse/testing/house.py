@@ -25,7 +25,7 @@ from kvagents.framework.running.edits import Edit
 from kvagents.framework.running.rights import joined
 from kvhouse.editing.moving import batch_of, clear_old_paths, plan_move
 from kvhouse.editing.renaming import Rename
-from kvhouse.planning.applying import RELEASE_S, release_holds
+from kvhouse.planning.letting_go import RELEASE_S, let_go
 from kvhouse.planning.tree import read_tree, rows_below
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
@@ -364,7 +364,7 @@ class House:
             self._authority.grant(during)
             await kv.batch([*(Put(path, value) for path, value in entries.items()), *map(Del, sorted(gone, key=str))])
             if during != self._rights:
-                self._rights = dict(await release_holds(CommandSession(kv, "", RELEASE_S), held, self._rights))
+                self._rights = dict(await let_go(CommandSession(kv, "", RELEASE_S), held, self._rights))
                 self._authority.grant(self._rights)
 
     def _derive_rights(self) -> None:

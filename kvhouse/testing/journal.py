@@ -174,6 +174,8 @@ class Journal:
     """The time of each edit of a running house, with the warnings that it has printed."""
     replaced: dict[float, Channel] = field(default_factory=dict)
     """The outputs that have lost their points, by the time of that edit."""
+    rests: dict[str, Any] = field(default_factory=dict)
+    """The value that an output must have once nothing needs it any more."""
 
     def is_edited(self, output: str) -> bool:
         """Return True for an output of an edited rule, which has laws of its own."""

@@ -6,7 +6,7 @@ Each line is one step, and a line that begins with ``#`` is a comment. docs/how-
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import replace
@@ -36,6 +36,7 @@ from . import (
     fitness_laws,
     mechanism_laws,
     merge_laws,
+    owner_laws,
     ownership,
     people,
     silence_laws,
@@ -62,6 +63,7 @@ QUIET_S: Final = 25.0
 """The time for which a house is watched after it has recovered."""
 CHECK: Final = "check laws"
 CHECK_ASSURANCES: Final = "check assurances"
+CHECK_OWNERS: Final = "check owners"
 RULES: Final = "agent.rules.house"
 MORE_LAWS: Final = (
     *cause_laws.LAWS,
@@ -74,6 +76,7 @@ MORE_LAWS: Final = (
     *derived_laws.LAWS,
     *trial_laws.LAWS,
     *edit_laws.LAWS,
+    *owner_laws.LAWS,
     *assurance_laws.LAWS,
     *explanation_laws.LAWS,
 )
@@ -130,9 +133,7 @@ def play(
             raise ScenarioError(f"line {number}: {line}: {error}") from None
 
     async def story(house: House) -> Journal:
-        player = _Player(
-            house, kinds or {}, devices, watches=any(line in (CHECK, CHECK_ASSURANCES) for _, line in lines)
-        )
+        player = _Player(house, kinds or {}, devices, watches=any(line.startswith("check ") for _, line in lines))
         for number, line in lines:
             try:
                 await player.take(line)
@@ -331,6 +332,10 @@ class _Player:
             {f"agent.controller.{name}": {"src": f"{path}.set", "turn": turn, "value": _value(value)}}, host
         )
         await self._house.add_agent(Controller, name, host)
+
+    @_step("NAME rests at TEXT")
+    async def _rests(self, path: str, value: str) -> None:
+        self.journal.rests[self._house.channel(path).path] = _value(value)
 
     @_step("listen to NAME")
     async def _listen(self, path: str) -> None:
@@ -704,9 +709,15 @@ class _Player:
 
     @_step(CHECK_ASSURANCES)
     async def _check_assurances(self) -> None:
+        self._check_only(assurance_laws.LAWS)
+
+    @_step(CHECK_OWNERS)
+    async def _check_owners(self) -> None:
+        self._check_only((*owner_laws.LAWS, *assurance_laws.LAWS))
+
+    def _check_only(self, laws: Sequence[Callable[[Journal], Iterable[str]]]) -> None:
         self.journal.end = anyio.current_time()
-        law = assurance_laws.assurances_hold
-        if broken := [Broken(law.__name__, text) for text in law(self.journal)]:
+        if broken := [Broken(law.__name__, text) for law in laws for text in law(self.journal)]:
             raise LawsBroken(broken, self.journal)
 
     @_step(CHECK)

@@ -6,15 +6,20 @@ A mark follows a command's author, so programs that do not know it see an ordina
     kv [hold 7200]                             a choice that also overrules rules and controllers for two hours
     job/backup [program]                       not a person's choice, so it gives way to a hold
     kv [release]                               back to the rules
+    pid/house [rest 0]                         the value for the output once this writer is gone
+    heat/house [guard 3fa2c1]                  no hold may replace this lease at the command path with that checksum
 
 A safety hold is the entry ``@.holds.SRC.HOLDER``. docs/explanation/who-decides.md has the reasons.
 """
 
 from __future__ import annotations
 
+import json
 import re
+import zlib
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field, fields
+from contextlib import suppress
+from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
 from enum import Enum, auto
 from operator import attrgetter
@@ -40,6 +45,11 @@ RESTORES: Final = "restores"
 """A wish names this beside its choices if it undoes what its rule has borrowed."""
 MID_RUN: Final = "midrun"
 """A wish names this beside its choices if it switches on for a part of a sequence. Only its rule may resume that."""
+RENEWS: Final = "renews"
+"""A wish names this beside its choices if it only renews a value for an output with ``renew_within``."""
+RELEASED: Final = " [release]"
+"""A controller that deletes its lease with this mark will not be back, so the rest value applies at once."""
+_REST: Final = re.compile(r" \[rest ([^][]+)\]")
 _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
 
 
@@ -66,7 +76,7 @@ class Mark:
             return f"{author} [wish after {','.join(self.after)}]" if self.after else f"{author} [wish]"
         if self.intent is Intent.HOLD:
             return f"{author} [hold {self.hold_s}]"
-        return f"{author} [release]" if self.intent is Intent.RELEASE else author
+        return author + RELEASED if self.intent is Intent.RELEASE else author
 
     @classmethod
     def of(cls, author: str) -> Self:
@@ -88,8 +98,55 @@ def as_program(author: str) -> str:
     """Mark an author as a program. Its other marks follow."""
     if is_automatic(author):
         return author
+    return _marked(author, _PROGRAM)
+
+
+def _marked(author: str, mark: str) -> str:
     name, bracket, marks = author.partition(" [")
-    return name + _PROGRAM + bracket + marks
+    return name + mark + bracket + marks
+
+
+def _key(src: Path) -> str:
+    """Stand for a command path in a mark. One batch has one author, whose length is limited."""
+    return f"{zlib.crc32(str(src).encode()) >> 8:06x}"
+
+
+def with_rests(author: str, rests: Mapping[Path, Any], guarded: Iterable[Path] = ()) -> str:
+    """Name the rest value of each command path in a batch, and those at which a guard has the last word."""
+    for src in guarded:
+        author = _marked(author, f" [guard {_key(src)}]")
+    return with_rest(author, {_key(src): value for src, value in rests.items()}) if rests else author
+
+
+def with_rest(author: str, value: Any) -> str:
+    """Name the rest value of all that an author writes."""
+    return _marked(author, f" [rest {json.dumps(value, separators=(',', ':'))}]")
+
+
+def named_rest(author: str, src: Path) -> Any:
+    """Return the rest value that an author names for a command path, or None."""
+    found = _REST.search(author) if " [rest " in author else None
+    if found is not None:
+        with suppress(ValueError):
+            value = json.loads(found[1])
+            return value.get(_key(src)) if isinstance(value, dict) else value
+    return None
+
+
+def rest_after(author: str, src: Path, value: Any, kind: str | None) -> Any:
+    """Return the value that ends a program's command, or None. Unless it names another, that is "off"."""
+    if not is_automatic(author):
+        return None
+    if (named := named_rest(author, src)) is not None:
+        return named
+    if kind in ("brightness", "speed"):
+        return 0
+    return False if isinstance(value, bool) and kind != "lock" else None
+
+
+def is_guard(author: str, src: Path) -> bool:
+    """Return True for a controller's lease that protects the device, so that no person or rule may replace it."""
+    return " [guard " in author and f" [guard {_key(src)}]" in author
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +159,8 @@ class SafetyHold:
     rank: int = 0
     then: Mapping[Path, Any] = field(default_factory=dict, compare=False)
     """The values that the rule's ``else`` will give to the parts of the device, by command path. None is unknown."""
+    stays: bool = field(default=False, compare=False)
+    """True if the value stays when the hold ends, like a person's choice, because the danger may remain."""
 
     @property
     def path(self) -> Path:
@@ -118,6 +177,8 @@ class SafetyHold:
         entry = {"value": self.value, "rank": self.rank}
         if self.then:
             entry["then"] = [[src, value] for src, value in self.then.items()]
+        if self.stays:
+            entry["stays"] = True
         return entry
 
     @classmethod
@@ -125,9 +186,9 @@ class SafetyHold:
         """Parse an entry below ``@.holds``. Return None for anything but a hold."""
         if len(path) < len(HOLDS) + 2 or not isinstance(value, dict) or "value" not in value:
             return None
-        rank = value.get("rank")
+        rank = value["rank"] if isinstance(value.get("rank"), int) else 0
         src = Path(path[len(HOLDS) : -1])
-        return cls(src, str(path[-1]), value["value"], rank if isinstance(rank, int) else 0, _then(value.get("then")))
+        return cls(src, str(path[-1]), value["value"], rank, _then(value.get("then")), value.get("stays") is True)
 
 
 def _then(pairs: Any) -> dict[Path, Any]:
@@ -160,7 +221,11 @@ class SafetyHolds:
 
     def in_force(self, src: Path) -> SafetyHold | None:
         """Return the hold that an output obeys: that of the highest rank, and then the first by name."""
-        return min(self._holds.get(src, {}).values(), key=lambda hold: (-hold.rank, hold.holder), default=None)
+        holds = self._holds.get(src, {}).values()
+        first = min(holds, key=lambda hold: (-hold.rank, hold.holder), default=None)
+        if first is not None and any(hold.stays and hold.value == first.value for hold in holds):
+            return replace(first, stays=True)
+        return first
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +272,12 @@ class Decision:
     """During a safety hold, the value that the part would have if the hold ended now."""
     cause: dict[str, Any] | None = None
     """Why the output has its value. See :mod:`.causes`."""
+    stays: bool = False
+    """True if the value of the safety hold stays when that ends."""
+    rest: Any = None
+    """The value that the output takes once its last command has run out, if that is a lease or must be renewed."""
+    renew_within: float | None = None
+    """The seconds after which a command runs out."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -235,13 +306,13 @@ class Decision:
 
 _KEYS: Final = tuple(key.name for key in fields(Decision))
 _values_of: Final = attrgetter(*_KEYS)
-_FLAGS: Final = ("busy", "fail_safe", "safety_due", "unexplained")
+_FLAGS: Final = ("busy", "fail_safe", "safety_due", "unexplained", "stays")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(("choice", "by", "safety", "outdated", "lost"), str),
     **dict.fromkeys(("since", "until"), datetime),
-    **dict.fromkeys(("goal", "sent", "found", "afterwards"), object),
+    **dict.fromkeys(("goal", "sent", "found", "afterwards", "rest"), object),
     **dict.fromkeys(_FLAGS, bool),
-    **dict.fromkeys(("hold", "command_age"), (int, float)),
+    **dict.fromkeys(("hold", "command_age", "renew_within"), (int, float)),
     "via": Path,
     "cause": dict,
     **dict.fromkeys(("origins", "replaced"), list),
@@ -260,5 +331,5 @@ def far_rules(
     return (
         f"{output} on {near[0]} depends on {agent}, which runs only on {', '.join(far)}: "
         "while that is cut off or dead, the output stays as it is, and does not take its fail_safe value",
-        f"run a second instance of {agent} on {near[0]}, or give the output a renew_within",
+        f"run a second instance of {agent} on {near[0]}, or, if while or during sets it, give it a renew_within",
     )

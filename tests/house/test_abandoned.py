@@ -1,4 +1,4 @@
-"""An edit that takes a device from its driver or its controller names it."""
+"""An edit that takes a device from its driver names it."""
 
 from __future__ import annotations
 
@@ -42,13 +42,3 @@ def test_a_driver_names_the_device_that_it_lets_go(kind: str, entry: dict, corre
     assert named(entries, Edit({path: entry | {"command_age": 30}})) == []
     assert named(entries, Edit({path.parent / "renamed": entry}, [path])) == []
     assert named(entries | {TRIAL: True}, Edit({}, [path])) == []
-
-
-@pytest.mark.parametrize(("more", "expected"), [({}, ["home.valve"]), ({"fail_safe": 0}, [])])
-def test_a_deleted_loop_names_a_valve_without_a_fail_safe_value(more: dict, expected: list[str]) -> None:
-    path = Path.parse("agent.pid.house.bath")
-    loop = {"input": "home.temp", "goal": 22, "output": "home.valve", "kp": 20}
-    valve = {"topic": "a", "command_topic": "a/set", "dest": "home.valve", "src": True}
-    entries = {path: loop, Path.parse("agent.mqtt.house.valve"): valve | more}
-    assert named(entries, Edit({}, [path])) == expected
-    assert named(entries, Edit({path.parent / "renamed": loop}, [path])) == []

@@ -9,7 +9,7 @@ import pytest
 from kvagents.framework.running.rights import rights_from
 from kvagents.framework.running.survey import survey
 from kvhouse.files.placing import hosts_of
-from kvhouse.planning import applying, roster
+from kvhouse.planning import letting_go, roster
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path
 from tests.house.plugs import plugs_at
@@ -59,8 +59,8 @@ def test_a_rule_that_does_not_run_keeps_its_right_to_hold(edit: dict, may_hold: 
 
 def test_a_renamed_rule_owns_the_holds_of_its_former_name() -> None:
     states = {Path.parse("@.rules.house.flood"): {"active": True, "holder": "rules/house.leak"}}
-    assert "rules/house.leak" in applying.holders([RULES / "flood"], states)
-    assert not applying.holders([], states)
+    assert "rules/house.leak" in letting_go.holders([RULES / "flood"], states)
+    assert not letting_go.holders([], states)
 
 
 def test_a_disabled_rule_is_placed_like_a_running_one() -> None:

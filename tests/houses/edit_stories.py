@@ -82,7 +82,7 @@ STORIES = {
     "renamed and broken": Story(
         {"a": HEAT},
         [*HEATING, edit(HEAT | {"until": "temp >"}, "b"), error("config", "b"), edit(HEAT, "b", "b"), WARM, QUIET],
-        ON_AND_OFF,
+        {"plug": [True, False, True, False]},
     ),
     "names swapped": Story(
         {"a": HEAT, "b": AIRING},

@@ -36,13 +36,14 @@ DISABLED = "change agent.rules.house.leak {enabled: false}"
 EDITS = {
     TYPO: "home.main stays off",
     DISABLED: "home.main stays off",
-    "change agent.rules.house.heat {while: temp <}": "home.heater stays on",
-    "delete agent.rules.house.heat": "home.heater stays on",
-    "delete agent.pid.house.floor": "home.valve stays at 60",
-    "change agent.mqtt.bus.home_heater {enabled: false}": "home.heater stays on",
-    "replace home.heater": "home.heater stays on at the old address",
+    "change agent.rules.house.heat {while: temp <}": "",
+    "delete agent.rules.house.heat": "",
+    "delete agent.pid.house.floor": "",
+    "change agent.mqtt.bus.home_heater {enabled: false}": "",
+    "replace home.heater": "",
+    "set home.lamp true\nreplace home.lamp": "home.lamp stays on at the old address",
     "replace home.lamp": "",
-    "delete agent.rules.house.leak": "",
+    "delete agent.rules.house.leak": "home.main stays off",
 }
 
 
@@ -57,8 +58,9 @@ def test_a_warning_comes_true(edit: str, warning: str) -> None:
 
 
 LOSES_ITS_RIGHTS = {
+    f"{FRAMEWORK}.driving.manual.keep_held_value": returns(None),
     "kvhouse.planning.roster.dormant_holds": returns(()),
-    "kvhouse.planning.applying.holders": returns(set()),
+    "kvhouse.planning.letting_go.holders": returns(set()),
 }
 LIES = {
     "a broken safety rule loses its rights": (TYPO, LOSES_ITS_RIGHTS, "home.main stays off"),

@@ -33,7 +33,8 @@ def test_the_new_device_follows_the_rule(bus: str, edit: str) -> None:
         HEAT,
         edit.replace("BUS", bus),
         "expect real home.heater = true\nexpect home.heater = true\nturn home.cold false",
-        "expect real home.heater = false\nexpect 1 write to former.home.heater\nexpect no errors",
+        f"expect real home.heater = false\nexpect {2 if edit == REPLACE else 1} writes to former.home.heater",
+        "expect no errors",
     )
 
 

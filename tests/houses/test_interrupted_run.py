@@ -56,10 +56,18 @@ def test_a_watering_goes_on_until_its_end(bus: str, valve: str, trigger: str, st
 
 
 @pytest.mark.parametrize("loss", [cut(5), "replace home.valve", stop(5)], ids=["power cut", "new plug", "stop"])
-@pytest.mark.parametrize(("after_s", "starts"), [(10, 2), (200, 1)], ids=["in time", "after the limit"])
-def test_an_active_rule_sets_a_limited_valve_again(loss: str, after_s: int, starts: int) -> None:
-    steps = f"run {after_s} s\n{loss}\nrun 230 s\nexpect real home.valve = false"
-    assert count_starts("mqtt", LIMITED, "while: home.go, do: {home.valve: true}", steps) == starts
+@pytest.mark.parametrize("after_s", [10, 200], ids=["in time", "after the limit"])
+def test_an_active_rule_sets_a_limited_valve_again(loss: str, after_s: int) -> None:
+    steps = f"run {after_s} s\n{loss}\nrun 20 s\nfor 200 s expect real home.valve = true"
+    assert count_starts("mqtt", LIMITED, "while: home.go, do: {home.valve: true}", steps) > 2
+
+
+@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
+@pytest.mark.parametrize("outage", ["cut bus\nrun 30 s\nturn home.valve false\nrun 60 s\nheal", cut(900, "bus pi")])
+def test_no_renewal_resumes_a_run_that_was_cut_short(bus: str, outage: str) -> None:
+    rule = "when: home.go, do: [home.valve: true, 1 h, home.valve: false]"
+    steps = f"{outage}\nrun 20 s\nfor 60 s expect real home.valve = false"
+    assert count_starts(bus, "{fail_safe: false, renew_within: 30}", rule, steps)
 
 
 @pytest.mark.parametrize("bus", ["mqtt", "modbus"])

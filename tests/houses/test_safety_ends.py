@@ -40,9 +40,9 @@ def writes_after_leak(otherwise: str, steps: str, *, bus: str = "mqtt", hosts: s
 DRY = "set home.leak false\nrun 60 s"
 
 
-@pytest.mark.parametrize("otherwise", ["", f", else: {RESTORE}"])
-def test_the_device_returns_by_default(otherwise):
-    assert writes_after_leak(otherwise, f"{DRY}\nexpect no errors") == [True]
+@pytest.mark.parametrize(("otherwise", "writes"), [("", []), (f", else: {RESTORE}", [True])])
+def test_the_device_returns_only_on_request(otherwise, writes):
+    assert writes_after_leak(otherwise, f"{DRY}\nexpect no errors") == writes
 
 
 @pytest.mark.parametrize("bus", ["mqtt", "knx", "modbus", "gpio"])

@@ -22,7 +22,7 @@ BUGS = [
     ("people", "two-leads-across-an-input", "kvagents.rules.engine.meetings.question_of", None),
     ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_debt", False),
     ("timetable", "device-lost-long", "kvagents.rules.arbitration.debts.Debts.error", None),
-    ("airing", "renamed", "kvagents.rules.engine.left_on.successors", {}),
+    ("airing", "renamed", "kvagents.rules.engine.endings.successors", {}),
     ("evening", "rooms-renamed", "kvagents.rules.model.renames.Renamed.is_followed_by", False),
     ("evening", "plugs-replaced", "kvagents.framework.driving.addresses.Addresses.start", False),
     ("people", "view-line-lost-and-cut", "kvagents.notify.missed.MissedMessages.take", ()),

@@ -23,6 +23,7 @@ from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.running.survey import survey
 from kvagents.hass.adopted import config as hass
 from kvagents.knx.ets_memory import pattern_in_tree
+from kvagents.knx.written_setpoints import WrittenSetpoints
 from kvagents.modbus.descriptions import describe, read_yaml
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import AdoptionRequest, requests_in
@@ -34,6 +35,7 @@ from kvagents.notify.access import Access
 from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
+from kvagents.rules.engine.endings import ends_of
 from kvagents.rules.model.state import Debt, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
 from kvhouse.upkeep import archive
@@ -49,7 +51,7 @@ from kvnode.model.causes import Attribution, Reason, explain
 from kvnode.model.device_model import find_devices
 from kvnode.model.effects import AFTER_ANSWERS, OPENINGS, Effect, effects_in
 from kvnode.model.health import HostHealth
-from kvnode.model.holds import ENDED, MID_RUN, RESTORES, Decision, Intent, Mark, SafetyHold
+from kvnode.model.holds import ENDED, MID_RUN, RESTORES, Decision, Intent, Mark, SafetyHold, is_guard, named_rest
 from kvnode.model.hosts import Standing
 from kvnode.model.lead import CHOSEN, PREFERRED
 from kvnode.model.locale import Locale
@@ -573,6 +575,20 @@ async def test_a_key_that_waits_for_an_admin(file: str, kind: str, name: str) ->
     async with served_client() as (_, kv):
         await kv.set(path.parent / (kv.node,), key)
         assert await waiting_keys(kv, trust, kind, name) == {kv.node: bytes(range(32))}
+
+
+def test_holds_that_stay_rest_values_and_the_endings_of_a_rule() -> None:
+    values = values_in("owners.jsonl")
+    hold, main, valve, heater, thermostat, frost, author = values.values()
+    assert SafetyHold.from_entry(next(iter(values)), hold).stays
+    assert Decision.from_record(main).stays
+    assert Decision.from_record(valve).rest == 5
+    assert Decision.from_record(heater).renew_within == 10
+    assert WrittenSetpoints.from_origins(thermostat["origins"]) == (8, {17: 21})
+    ends = ends_of(State.from_value(frost))
+    assert {str(path): setting.end for path, setting in ends.items()} == {"home.heater": False, "home.fan": True}
+    assert named_rest(author, P("home.boiler.on.set")) is False
+    assert is_guard(author, P("home.boiler.on.set"))
 
 
 def test_the_logins_of_a_broker() -> None:

@@ -2,14 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
 
 import anyio
 
-from kvagents.framework import Failed, Link, Turn
+from kvagents.framework import WRITE_TIMEOUT_S, Failed, Link, Turn
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.model.holds import RELEASED, with_rests
+
+
+class Rests(NamedTuple):
+    """The values that setpoints take when their leases end, unless they have a ``fail_safe``.
+
+    At a `guarded` setpoint, no hold, person or rule may replace the lease.
+    """
+
+    values: Mapping[Path, Any]
+    guarded: Collection[Path] = ()
+
+
+NO_RESTS: Final = Rests({})
+
+
+def author_of(link: Link) -> str:
+    """Return the author of a controller's writes, without marks."""
+    return link.reporter.book.subsystem
+
+
+async def release(link: Link, targets: Iterable[Path]) -> None:
+    """Delete leases for good, even in a binding that has been cancelled. Without a node, they run out."""
+    if deletions := dict.fromkeys(sorted(targets, key=str), ABSENT):
+        with anyio.move_on_after(WRITE_TIMEOUT_S, shield=True), suppress(Failed):
+            await link.write(deletions, author=author_of(link) + RELEASED)
 
 
 class Leases:
@@ -18,16 +45,16 @@ class Leases:
     def __init__(self, link: Link, lease_s: float = 30.0) -> None:
         self._link: Final = link
         self._lease_s: Final = lease_s
-        self._written: tuple[Mapping[Path, Any], Turn | None] | None = None
+        self._written: tuple[Mapping[Path, Any], Turn | None, Rests] | None = None
         self._held: dict[Path, Path] = {}
         """The command path of each setpoint that may have been written."""
         self._renew_at = 0.0
         self._errors: Path | None = None
 
-    async def set(self, values: Mapping[Path, Any], turn: Turn | None = None) -> None:
+    async def set(self, values: Mapping[Path, Any], turn: Turn | None = None, rests: Rests = NO_RESTS) -> None:
         """Command these values, in answer to the device's `turn`, and release all others."""
         now = anyio.current_time()
-        if not (values or self._held) or ((values, turn) == self._written and now < self._renew_at):
+        if not (values or self._held) or ((values, turn, rests) == self._written and now < self._renew_at):
             return
         targets = await self._targets(values)
         if targets is None:
@@ -35,8 +62,12 @@ class Leases:
         self._held |= targets  # a write that seems to fail may still arrive
         self._written = None
         writes = {self._held[path]: values.get(path, ABSENT) for path in sorted(self._held)}
-        if await self._link.write(writes, ttl=self._lease_s, answers=turn) is not None:
-            self._written = values, turn
+        named = {target: rests.values[path] for path, target in targets.items() if path in rests.values}
+        author = with_rests(author_of(self._link), named, [targets[path] for path in rests.guarded])
+        if len(writes) > len(values):
+            author += RELEASED
+        if await self._link.write(writes, author=author, ttl=self._lease_s, answers=turn) is not None:
+            self._written = values, turn, rests
             self._held = targets
             self._renew_at = now + self._lease_s / 3
 
@@ -74,18 +105,18 @@ class DeviceLeases:
         """The command paths that may have a lease."""
         return self._inherited.union(self.reports.held, *(leases.held for leases in self.devices.values()))
 
-    def end_cycle(self) -> None:
+    async def end_cycle(self) -> None:
         """Release the inherited leases that the cycle has not renewed."""
         if inherited := self._inherited:
             self._inherited = frozenset()
-            self._delete(inherited - self.held)
+            await release(self._link, inherited - self.held)
 
-    def release(self) -> None:
-        """Queue the deletion of all setpoints. If the agent is stopping, it is sent during shutdown."""
-        self._delete(self.held)
-
-    def _delete(self, targets: Iterable[Path]) -> None:
-        for target in sorted(targets, key=str):
+    async def end(self) -> None:
+        """Delete all leases. After a mere stop, the rest values wait for as long as the leases would have lasted."""
+        if not self._link.is_configured:
+            await release(self._link, self.held)
+            return
+        for target in sorted(self.held, key=str):
             self._link.tell(target, ABSENT)
 
 

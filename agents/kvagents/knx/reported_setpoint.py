@@ -1,19 +1,21 @@
 """Runs a setpoint that is written at one address and reported at another.
 
 The temperature is sent as it is, and the outcome is what the thermostat then shows. Nothing is corrected: night mode
-may lower the reported setpoint, and a correction for that would still be there in the morning.
+may lower the reported setpoint, and a correction for that would still be there in the morning. For the same
+reason, ``restore`` sends what ``written_setpoints`` has noted, and not what the thermostat has shown.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final, cast
 
 import anyio
 
 from kvagents.framework import Failed, Link
-from kvagents.framework.driving.driver_interface import DriverInterface, PartState
+from kvagents.framework.driving.driver_interface import DriverInterface, Loss, PartState
 from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import address_text
@@ -22,6 +24,9 @@ from kvagents.knx.operating_mode import room_of
 from kvagents.knx.point import ServedPoint
 from kvagents.knx.running_points import points_on
 from kvagents.knx.setpoint_search import ROUNDING_K, is_same
+from kvagents.knx.written_setpoints import WrittenSetpoints
+from kvnode.data.errors import Severity
+from kvnode.model.holds import RESTORES
 from kvnode.model.outcomes import Outcome
 
 READ_S: Final = 0.5
@@ -34,6 +39,10 @@ SLOWEST_S: Final = 10.0
 """The same after any other write, until the thermostat has shown how quick it is."""
 CYCLE_S: Final = 35.0
 """The same for a temperature that is sent as it is. Some devices report only every half minute."""
+LOWEST_CELSIUS: Final = 7.0
+"""Thermostats show no lower setpoint, whatever their mode."""
+RESTORE: Final = "restore"
+"""The last element of the path of the error about a doubtful ``restore``."""
 
 
 class ReportedSetpoint(ServedPoint):
@@ -43,6 +52,8 @@ class ReportedSetpoint(ServedPoint):
         super().__init__(point, link, bus)
         self._heard_at: Final[dict[int, float]] = {}
         self._changed_at = -math.inf
+        self._restored: float | None = None
+        """The temperature that ``restore`` has sent, while the thermostat has yet to show it."""
         self.delay_s = 0.0
         """The longest time that an answer has taken, up to `SLOWEST_S`."""
 
@@ -54,6 +65,28 @@ class ReportedSetpoint(ServedPoint):
         self._note_heard(self.point.state_address)
         if before is not None and not is_same(self.reported_value, before):
             self._note_change(before)
+        if self._restored is not None and self.reported_value == self._restored:
+            self._end_doubt()
+
+    def _hear_command(self, heard: Heard) -> None:
+        is_driven = self.point.path in self._link.outputs.drivers
+        if self.point.shift is None and is_driven and heard.payload is not None and not heard.is_answer:
+            with suppress(ValueError):
+                self._written = self._written._replace(last=self.point.datapoint.decode(heard.payload))
+                self._end_doubt()
+        super()._hear_command(heard)
+
+    def _end_doubt(self) -> None:
+        self._restored = None
+        self._link.works(self.point.path / RESTORE)
+
+    @property
+    def _written(self) -> WrittenSetpoints:
+        return WrittenSetpoints.from_origins(self.part.origins)
+
+    @_written.setter
+    def _written(self, written: WrittenSetpoints) -> None:
+        self.part.origins = None if self.part.watchdog.is_leased else written.origins()
 
     def _note_change(self, before: float) -> None:
         """Note that the thermostat has left the setpoint `before`."""
@@ -66,6 +99,47 @@ class ReportedSetpoint(ServedPoint):
 
     async def _set(self, value: Any) -> Any:
         """Send a temperature, and return the setpoint that the thermostat then shows."""
+        self._end_doubt()
+        goal = self.point.datapoint.decode(self._encode(value))
+        if self.is_restoring():
+            return await self._restore(value, goal)
+        self.part.note_last_value()
+        replaced = self.part.slots.last_value.value
+        before = self.reported_value
+        is_first_attempt = goal != self._written.last
+        self._written = self._written.replacing(replaced, goal)
+        shown = await self._send_and_await(value)
+        if shown == value and is_first_attempt and goal > LOWEST_CELSIUS:
+            self._written = self._written.unmoved(replaced, before)
+        return shown
+
+    def is_restoring(self) -> bool:
+        """Return True for a rule's ``restore``, and for the return from a safety hold."""
+        delivery = self.part.writing
+        if delivery is None:
+            return False
+        command = delivery.command or delivery.target.command
+        return delivery.loss is Loss.SAFETY_HOLD or (command is not None and RESTORES in command.mark.after)
+
+    async def _restore(self, value: Any, goal: float) -> Any:
+        """Send the temperature behind an earlier setpoint. Open an error unless the thermostat shows one of the two."""
+        assert self.part.writing is not None
+        written = self._written.behind.get(self.part.writing.value, goal)
+        sent = goal if written is None else written
+        self._written = self._written._replace(last=written)
+        shown = await self._send_and_await(sent)
+        if shown is None or self.is_overruled():
+            return shown
+        if is_same(shown, goal):
+            return value
+        if abs(shown - sent) > ROUNDING_K:
+            self._restored = written
+            message = f"restore has sent {sent:g} °C, but the thermostat shows {shown:g} °C: check its comfort setpoint"
+            severity = Severity.ERROR if written is None else Severity.WARNING
+            self._link.failed(self.point.path / RESTORE, "read_back", message, severity)
+        return None
+
+    async def _send_and_await(self, value: Any) -> Any:
         payload = self._encode(value)
         goal = self.point.datapoint.decode(payload)
         await self._await_mode()

@@ -11,7 +11,8 @@ from typing import Any, Final
 from kvagents.framework import Link
 from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
-from kvagents.knx.setpoint_loans import RESTORE, Loans
+from kvagents.knx.reported_setpoint import RESTORE
+from kvagents.knx.setpoint_loans import Loans
 from kvagents.knx.setpoint_search import is_same
 from kvagents.knx.setpoint_turns import Superseded
 from kvagents.knx.thermostat_point import ThermostatPoint, unreported

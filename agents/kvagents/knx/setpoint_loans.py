@@ -7,7 +7,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework.driving.driver_interface import Loss
-from kvagents.knx.reported_setpoint import silent
+from kvagents.knx.reported_setpoint import RESTORE, silent
 from kvagents.knx.setpoint_origins import Origin, with_origin
 from kvagents.knx.setpoint_protection import Protection
 from kvagents.knx.setpoint_search import ROUNDING_K, is_same
@@ -15,10 +15,6 @@ from kvagents.knx.setpoint_seeker import Seeker
 from kvagents.knx.setpoint_turns import Turns
 from kvagents.knx.thermostat_point import ThermostatPoint, unreported
 from kvnode.data.errors import Severity
-from kvnode.model.holds import RESTORES
-
-RESTORE: Final = "restore"
-"""The last element of the path of the warning about a doubtful ``restore``."""
 
 
 class Loans:
@@ -43,12 +39,9 @@ class Loans:
     def is_undoing(self) -> bool:
         """Return True for a rule's ``restore``, and for the return from a safety hold."""
         delivery = self._device.part.writing
-        if delivery is None:
+        if delivery is None or not self._device.is_restoring():
             return False
-        command = delivery.command or delivery.target.command
-        if command is not None and RESTORES in command.mark.after:
-            return True
-        return delivery.loss is Loss.SAFETY_HOLD and self._origin_of_write() is not None
+        return delivery.loss is not Loss.SAFETY_HOLD or self._origin_of_write() is not None
 
     def _origin_of_write(self) -> Origin | None:
         writing = self._device.part.writing

@@ -34,7 +34,9 @@ _NOT_A_DOOR: Final = re.compile(r"\b(door (window )?sensor|window opener)\b")
 _BLIND: Final = re.compile(r"\b(blind|shutter|curtain|shade|awning)s?\b|roll?laden|rollo|jalousie|vorhang|markise")
 _WAY_THROUGH: Final = re.compile(r"(?<!shutter )\bdoors?\b|\w*t(ü|ue)r\w*")
 """A blind is named after the door that it shades. A shutter door is a gate."""
-_VALVE: Final = re.compile(r"\b(valve|irrigation|watering|water timer|sprinkler)\b|ventil\b|bewässerung")
+_VALVE: Final = re.compile(
+    r"\b(valve|irrigation|watering|water timer|sprinkler|(water|gas) main|stopcock)\b|ventil\b|bewässerung|haupthahn"
+)
 _PLUG: Final = re.compile(r"\b(plug|socket|outlet|power (strip|point)|receptacle)s?\b|steckdose|stecker")
 _PLAIN_PRESS: Final = re.compile(r"(single|toggle|click|press|_on)(_[a-z0-9]+)?$")
 _NEXT_IN_LINE: Final = ("setpoint", "cover", "brightness", "move", "percent")

@@ -122,6 +122,40 @@ async def test_a_rule_restores_what_it_has_found_or_what_another_has_set(wire, i
             assert (room.thermostat.setpoint, kv.errors()) == (comfort, [])
 
 
+@pytest.mark.parametrize(
+    ("written", "mode", "dial", "comfort", "has_error"),
+    [
+        (22, "night", 0, 22, False),
+        (22, "comfort", 1, 23, False),
+        (None, "comfort", 0, 21, False),
+        (None, "night", 0, 18, True),
+    ],
+)
+@pytest.mark.parametrize("level", ["normal", "safety"])
+async def test_without_a_shift_restore_sends_what_was_last_written(
+    wire, written, mode, dial, comfort, has_error, level
+):
+    async with Room(wire, Thermostat("9.001")).served() as room:
+        kv = room.kv
+        kv.put("agent.knx.t.x", kv.at("agent.knx.t.x") | {"dest": "home.setpoint", "src": True})
+        await anyio.sleep(10)
+        if written is not None:
+            kv.put("home.setpoint.set", written)
+            await anyio.sleep(10)
+        room.thermostat.comfort += dial
+        await room.change_mode(mode)
+        airing = {"while": "home.window", "do": {"home.setpoint": 12}, "else": {"restore": "home.setpoint"}}
+        kv.put("agent.rules.house.airing", airing | {"level": level})
+        async with running(Rules(), kv):
+            for is_open in (False, True, False):
+                kv.put("home.window", is_open)
+                await anyio.sleep(60)
+            await room.change_mode("comfort")
+            await anyio.sleep(10)
+            assert room.thermostat.setpoint == comfort
+            assert ["check its comfort setpoint" in message for message in kv.errors()] == [True] * has_error
+
+
 async def test_a_step_that_ends_the_night_is_taken_back_and_reported(wire):
     async with room_with(wire, "1.007", False, mode="night", wakes=True) as room:
         assert await room.ask(17, SCHEDULE, wait_s=150) == (21, "failed")

@@ -141,7 +141,7 @@ def test_an_ignored_attribute_does_not_prevent_an_import(kv: Kv, fake: FakeClien
 
 
 def test_an_import_names_what_it_leaves_on(kv: Kv, house: FakeClient, tmp_path: FilePath):
-    hall = HALL | {"in": "home"}
+    hall = {"in": "home", "while": "motion", "do": {"lamp": True}}
     state = House({"hall": hall}, motion=True, lamp=False).engine.state(ROOT / "hall")
     house.put(reading("agent.rules.house.hall", hall), reading("@.rules.house.hall", state.value()))
     file = tmp_path / "rules.yaml"

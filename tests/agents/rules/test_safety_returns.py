@@ -39,18 +39,23 @@ def read(changes: dict[str, Any]) -> tuple[list[str], list[str]]:
 
 @pytest.mark.parametrize(
     "changes",
-    [{}, {"while": "smoke"}, {"while": "problem or motion"}, {"else": {"event": {"home.bell": True}}}],
+    [
+        {},
+        {"while": "smoke"},
+        {"while": "problem or motion"},
+        {"while": "wet", "use": {"wet": "any home.+.leak"}},
+        {"else": {"event": {"home.bell": True}}},
+        {"else": {"home.main": False}},
+    ],
 )
-def test_a_return_after_an_alarm_is_named_and_warned_of(changes):
-    ends, (warning,) = read(changes)
-    assert ends == ["when the hold ends, home.main returns to what people or rules last asked for"]
-    assert "add else: {home.main: false} to prevent that, or else: {restore: home.main} to allow it" in warning
+def test_a_held_value_stays_after_an_alarm(changes):
+    assert read(changes) == (["when the hold ends, home.main stays as it is"], [])
 
 
 @pytest.mark.parametrize(
     ("changes", "end"),
     [
-        ({"else": {"home.main": False}}, "home.main follows else"),
+        ({"else": {"home.main": True}}, "home.main follows else"),
         ({"else": {"restore": "home.main"}}, "home.main returns"),
         ({"while": "motion"}, "home.main returns"),
         ({"do": {"latch": True}}, "home.latch stays as it is"),

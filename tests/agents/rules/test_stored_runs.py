@@ -9,7 +9,7 @@ import pytest
 
 from kvagents.framework import Config
 from kvagents.rules.agent import Rules
-from kvagents.rules.engine.left_on import next_paths
+from kvagents.rules.engine.endings import next_paths
 from kvagents.rules.model.state import State
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
@@ -38,10 +38,11 @@ def test_a_stopped_run_goes_on_under_a_new_name(line: str) -> None:
 
 @pytest.mark.anyio
 async def test_the_error_of_a_broken_rule_names_what_stays_on_also_after_a_restart() -> None:
-    tree = VirtualNode({"agent.rules.house.bath": HEAT, "home.cold": True})
+    endless = {key: value for key, value in HEAT.items() if key != "else"}
+    tree = VirtualNode({"agent.rules.house.bath": endless, "home.cold": True})
     for _ in range(2):
         async with running(Rules(), tree):
             await anyio.sleep(5)
-            tree.put("agent.rules.house.bath", HEAT | {"while": "cold >"})
+            tree.put("agent.rules.house.bath", endless | {"while": "cold >"})
             await anyio.sleep(5)
             assert tree.at("@.errors.rules.house.bath")["message"].endswith("home.valve stays on")

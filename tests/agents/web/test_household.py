@@ -399,18 +399,14 @@ def test_a_safety_hold_says_what_follows_and_offers_to_keep_its_value(tab, web):
     web.ask("POST", "batch", {"writes": [{"path": list(entries)[1], "delete": True}]})
 
 
-def test_the_editor_proposes_that_a_device_stays_off_after_an_alarm(tab, web):
+def test_the_page_says_that_a_device_stays_off_after_an_alarm(tab, web):
     switch = "home.lamp.light.switch"
     rule = {"level": "safety", "while": "home.barn.leak", "do": {switch: False}}
     web.write({"@.about.home.barn.leak": {"kind": "leak"}, "agent.rules.cellar.leak": rule})
     page = tab.open("#/rules/cellar")
+    expect(page.locator("article")).to_contain_text("When that ends: leave Ceiling lamp unchanged.")
+    web.write({"agent.rules.cellar.leak": rule | {"while": "home.barn.storm"}})
     expect(page.locator("article")).to_contain_text("When that ends: return Ceiling lamp to what was last asked for.")
-    button(page, "Edit cellar.leak").click()
-    button(page, "Do not return").click()
-    expect(page.locator(".replay")).to_contain_text("When that ends: turn Ceiling lamp off.")
-    expect(page.locator(".replay")).not_to_contain_text("return")
-    button(page, "Save").click()
-    web.wait_for("agent.rules.cellar.leak", rule | {"else": {switch: False}})
     web.ask("POST", "batch", {"writes": [{"path": "agent.rules.cellar.leak", "delete": True}]})
 
 

@@ -12,7 +12,7 @@ import anyio
 from kvagents.energy.battery.config import Pack, read_pack
 from kvagents.energy.battery.monitor import Monitor
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.outputs import Conditions, Leases
+from kvagents.energy.outputs import Conditions, Leases, Rests
 from kvagents.energy.tracking import NOT_FOLLOWED
 from kvagents.framework import READS, WRITES, Config, Inputs, Link, Plan, Use, checker_for, plan_bindings
 from kvnode.client import ABSENT
@@ -93,7 +93,7 @@ async def _watch(
             monitor.unlock()
             link.tell(pack.at / "unlock", ABSENT)
         values = monitor.step(image, now)
-        await relay.set({paths[RELAY]: values.pop(RELAY)})
+        await relay.set({paths[RELAY]: values.pop(RELAY)}, rests=Rests({paths[RELAY]: False}))
         await readings.set({paths[name]: value for name, value in values.items()})
         conditions.report("battery_alarm", monitor.alarm)
         is_judged = monitor.tracker.problem and not has_stand_ins and not link.is_held_back(paths[RELAY])

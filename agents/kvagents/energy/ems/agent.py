@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack
+from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any, ClassVar, Final, NamedTuple
 
@@ -19,7 +19,7 @@ from kvagents.energy.ems.report import decision_words
 from kvagents.energy.ems.safe_states import SITE
 from kvagents.energy.ems.situation import BootClock
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.outputs import Conditions, DeviceLeases
+from kvagents.energy.outputs import NO_RESTS, Conditions, DeviceLeases, Rests
 from kvagents.energy.site import SCHEMA, Car, Load, Site, SiteDevice, read_site
 from kvagents.energy.times import QUARTER_S
 from kvagents.energy.tracking import NOT_FOLLOWED
@@ -105,8 +105,9 @@ class Ems(EnergyKind[Site, _Handover]):
             outputs = _Outputs(spec, link, leases)
             ledger = Ledger(spec, controller.accounts, link)
             tasks.start_soon(ledger.run)
-            with link.explaining(outputs.reasons.get), ExitStack() as stack:
-                stack.callback(self._end, _Handover(controller, spec, outputs.leases), link)
+            async with AsyncExitStack() as stack:
+                stack.enter_context(link.explaining(outputs.reasons.get))
+                stack.push_async_callback(self._end, _Handover(controller, spec, outputs.leases), link)
                 for part in (*spec.all(Car), *spec.all(Load)):
                     stored = inputs.image().last(part.key("need")) or ABSENT
                     state = BindingState(link, spec.dest / ("need", part.name), stored, NEED)
@@ -134,9 +135,9 @@ class Ems(EnergyKind[Site, _Handover]):
             return earlier.controller, leases
         return SiteController(site, image, wall, on_trial, has_stand_ins=self.is_simulated), leases
 
-    def _end(self, handover: _Handover, link: Link) -> None:
+    async def _end(self, handover: _Handover, link: Link) -> None:
         if not self.hand_on(link, handover):
-            handover.leases.release()
+            await handover.leases.end()
 
 
 def _boot_clock(before: BootClock) -> BootClock:
@@ -201,7 +202,8 @@ class _Outputs:
         for part in site.parts:
             order = orders.get(part.name)
             turn = Turn.from_value(image.last(part.key("turn")))
-            await self.leases.devices[part.name].set(order.setpoints if order else {}, turn)
+            rests = Rests(order.rests) if order else NO_RESTS
+            await self.leases.devices[part.name].set(order.setpoints if order else {}, turn, rests)
             reason = ""
             if order is not None:
                 reason = f"{part.name} {decision_words(decision.why['parts'][part.name])}: {order.reason}"
@@ -217,4 +219,4 @@ class _Outputs:
         for name, total in decision.quarter.items():
             self._link.tell(site.dest / ("quarter", name), ABSENT if total is None else total)
         await self.leases.reports.set({site.dest / "why": decision.why})
-        self.leases.end_cycle()
+        await self.leases.end_cycle()

@@ -406,9 +406,9 @@ class CarControl:
         verb = "ready" if self.vehicle.is_idle else "charging"
         phases = self.vehicle.phases_on(self._phases)
         state = f"{verb} at {phases} x {self._current:g} A" if current else "paused"
-        return Order(
-            part, state, problem or reason, setpoints, details={"car": self._details(phases)}, problem=bool(problem)
-        )
+        details = {"car": self._details(phases)}
+        rests = {part.paths["set.current"]: 0}
+        return Order(part, state, problem or reason, setpoints, details, problem=bool(problem), rests=rests)
 
     def _wallbox_problem(self) -> str:
         if self.part.switch_phases and self.vehicle.forced_phases:

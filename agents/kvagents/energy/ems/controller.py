@@ -490,7 +490,9 @@ class SiteController:
             setpoints = {array.paths["set.limit"]: watts}
             # A blind limit is far too low, and an inverter that keeps the feed-in limit by itself need not take it.
             comparison = None if is_blind else compare_pv(array, now, watts, power or 0)
-            orders.append(Order(array, f"up to {watts} W", reason, setpoints, fault=now.blind, comparison=comparison))
+            rests = dict.fromkeys(setpoints, int(min(array.peak, self._site.grid.feed_max * array.peak / peak)))
+            state = f"up to {watts} W"
+            orders.append(Order(array, state, reason, setpoints, fault=now.blind, comparison=comparison, rests=rests))
         return orders
 
     def _flows(self, now: Situation) -> dict[str, float | None]:

@@ -264,4 +264,5 @@ class LoadControl:
         return f"limited by {limit}" if is_limited else ""
 
     def _order(self, state: str, reason: str, fault: str = "") -> Order:
-        return Order(self.part, state, reason, {self.part.paths["set.on"]: state == "running"}, fault=fault)
+        switch = self.part.paths["set.on"]
+        return Order(self.part, state, reason, {switch: state == "running"}, fault=fault, rests={switch: False})

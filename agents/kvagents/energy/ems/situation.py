@@ -87,6 +87,8 @@ class Order:
     """The lost reading that has put the device into a safe state."""
     comparison: Comparison | None = None
     """The device's reading, and what this order allows it to be. None if that cannot be told."""
+    rests: Mapping[Path, Any] = field(default_factory=dict)
+    """The value that each setpoint takes when it is released, unless it has a ``fail_safe``."""
 
 
 class Timer:

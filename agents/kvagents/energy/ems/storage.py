@@ -273,7 +273,16 @@ class StorageControl:
         while self._sent[0][0] < now.now - READ_BACK_LAG_S:
             self._sent.popleft()
         watts = {self._paths[name]: int(value) for name, value in setpoints.items()}
-        return Order(self.part, state, reason, watts, details, problem)
+        rests = dict.fromkeys(setpoints, 0) | self._resting_limits(now.image)
+        named = {self._paths[name]: rest for name, rest in rests.items()}
+        return Order(self.part, state, reason, watts, details, problem, rests=named)
+
+    def _resting_limits(self, image: Image) -> dict[str, int]:
+        """The limits of the BMS, rounded down to tenths of the rating, since an output stores each new rest value."""
+        rating = self.part.max_power
+        allowed = limit(0, [self._bms(image), Limit("rating", -rating, rating)])
+        limits = {"charge": -allowed.low, "discharge": allowed.high}
+        return {name: int(math.floor(10 * watts / rating) * rating / 10) for name, watts in limits.items()}
 
     def _is_contested(self, now: Situation) -> bool:
         """Return True while backing off because another controller has been overwriting the setpoints."""

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import AsyncExitStack
 from datetime import UTC
 from functools import partial
 from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.energy.heat.config import SCHEMA, Plant, is_still_wanted, read_plant
+from kvagents.energy.heat.config import SCHEMA, Plant, PlantComponent, is_still_wanted, read_plant
 from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import MEMORY, count_outage, decisions, restore, save, take_facts
+from kvagents.energy.heat.sg_ready import NORMAL
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.outputs import Conditions, DeviceLeases
+from kvagents.energy.outputs import Conditions, DeviceLeases, Rests
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
 from kvagents.framework.toolbox.binding_state import BindingState
@@ -28,6 +29,14 @@ SAVE_EVERY_S: Final = 900
 LAST_GOOD: Final = Path(("@", "heat"))
 """Below it, each agent keeps the configuration that it last ran on."""
 
+_OF_SOURCES: Final = {"on": False, "pump": 100, "load": 0, "water": False}
+_RESTS: Final[dict[str, dict[str, Any]]] = {
+    "heat_pump": _OF_SOURCES,
+    "boiler": _OF_SOURCES,
+    "circuit": {"pump": True, "mixer": 0},
+    "sg_ready": {"state": NORMAL, "contact1": False, "contact2": False},
+}
+"""The rest values by the type of a part. Pumps carry the remaining heat away, and a shut mixer protects a floor."""
 _UNITS: Final = {"power": "W", **dict.fromkeys(("temp", "supply", "return", "room", "outside"), "°C")}
 
 
@@ -94,9 +103,10 @@ class Heat(EnergyKind[Plant, "_Cycle"]):
             link.up()
             link.outputs.declare_manual(spec.dest / "mode")
             state = BindingState(link, spec.dest / "saved", inputs.image().last("saved"), MEMORY)
-            with state.merging(), ExitStack() as stack:
+            async with AsyncExitStack() as stack:
+                stack.enter_context(state.merging())
                 cycle = _Cycle(spec, wiring, link, state, self.inherit(link))
-                stack.callback(self._end, cycle, link)
+                stack.push_async_callback(self._end, cycle, link)
                 stack.enter_context(link.explaining(cycle.reason))
                 stack.callback(link.on_connection(note))
                 while True:
@@ -106,9 +116,9 @@ class Heat(EnergyKind[Plant, "_Cycle"]):
                         await cycle.run(image, SYSTEM.steady(), has_stand_ins=self.is_simulated)
                     await anyio.sleep_until(next_cycle)
 
-    def _end(self, cycle: _Cycle, link: Link) -> None:
+    async def _end(self, cycle: _Cycle, link: Link) -> None:
         if not self.hand_on(link, cycle):
-            cycle.leases.release()
+            await cycle.leases.end()
 
 
 def _stored_plant(config: Config) -> Plant | None:
@@ -188,7 +198,7 @@ class _Cycle:
         self._save(now)
         for part in plant.parts:
             values = {part.writes[key]: one for key, one in setpoints.get(part.name, {}).items() if key in part.writes}
-            await self.leases.devices[part.name].set(values, self._turns.get(part.name))
+            await self.leases.devices[part.name].set(values, self._turns.get(part.name), self._rests(part))
         why = explain(controller, inputs, setpoints, wall)
         self._rows = {row["name"]: row for row in why["parts"]}
         self._conditions.report("heating", why["problem"])
@@ -198,7 +208,11 @@ class _Cycle:
         await self.leases.reports.set(
             {plant.dest / name: value for name, value in reports.items() if value is not None}
         )
-        self.leases.end_cycle()
+        await self.leases.end_cycle()
+
+    def _rests(self, part: PlantComponent) -> Rests:
+        values = {part.writes[key]: value for key, value in _RESTS.get(part.type, {}).items() if key in part.writes}
+        return Rests(values, [part.writes["on"]] if part.name in self._controller.guarded else ())
 
     def reason(self, setpoint: Path) -> str | None:
         """The state of the part that a setpoint belongs to, and the reason for it."""

@@ -9,7 +9,7 @@ from kvagents.energy.heat.circuit import CircuitControl
 from kvagents.energy.heat.config import Circuit, Plant, Source, Water
 from kvagents.energy.heat.inputs import Inputs, Readings, Setpoints
 from kvagents.energy.heat.sg_ready import SgReady
-from kvagents.energy.heat.source import FIRING, IDLE, MIN_LOAD, Sequencer, guard
+from kvagents.energy.heat.source import FIRING, IDLE, MIN_LOAD, Sequencer, guard, hazard
 from kvagents.energy.heat.tanks import HEAT, HYGIENE, LOW, TOP, Layers, WaterControl
 from kvagents.energy.times import DAY_S, HOUR_S
 from kvagents.framework.control import clamp
@@ -44,6 +44,8 @@ class HeatController:
         self.sensors: Final = Layers()
         self.layers: list[float] = []
         self.reasons: Final[dict[str, str]] = {}
+        self.guarded: Final[set[str]] = set()
+        """The sources that the guard keeps off, whoever wants them on."""
         self.lead: Sequencer | None = None
         self.now, self.local = now, local
         self.mean: float | None = None
@@ -102,6 +104,7 @@ class HeatController:
         self._step_rooms(inputs, dt)
         self._step_tanks(inputs, dt)
         self._choose_lead(inputs, dt)
+        self.guarded.clear()
         setpoints = {one.source.name: self._run_source(one, inputs, dt) for one in self.sources}
         hot = self.layers[HEAT] if self.layers else None
         must_flow = False
@@ -254,6 +257,9 @@ class HeatController:
         if source.fuel is None and self.layers and self.water and "water" in setpoints:
             setpoints["water"] = one.water_valve(readings, self.water.temp, dt)
         setpoints = guard(source, readings, setpoints)
+        if hazard(source, readings):
+            self.guarded.add(source.name)
+            setpoints["on"] = False
         is_judged = source.name not in inputs.on_trial and not inputs.has_stand_ins
         one.tracker.step(one.compare(inputs.parts[source.name], setpoints) if is_judged else None, self.now)
         return setpoints

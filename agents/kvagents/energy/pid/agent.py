@@ -9,9 +9,10 @@ from functools import partial
 from typing import ClassVar, Final
 
 import anyio
+from anyio.abc import TaskGroup
 
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.outputs import Conditions
+from kvagents.energy.outputs import Conditions, author_of, release
 from kvagents.energy.pid.loop import Loop, PidLoop, compare_output, read_loop
 from kvagents.energy.tracking import NOT_FOLLOWED, Tracker
 from kvagents.framework import (
@@ -30,6 +31,7 @@ from kvagents.framework import (
 )
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
+from kvnode.model.holds import RELEASED, with_rest
 from kvnode.model.outcomes import Last, Outcome, record_of
 from kvnode.model.sources import Quality
 
@@ -46,6 +48,7 @@ class Pid(EnergyKind[Loop, PidLoop]):
     kind: ClassVar[str] = "pid"
     summary: ClassVar[str] = "PID control between any paths"
     schema: ClassVar[str] = "agent-pid"
+    _outputs: frozenset[Path] = frozenset()
 
     def plan(self, config: Config) -> Plan[Loop]:
         """The configured loops. Their outputs are volatile."""
@@ -57,6 +60,11 @@ class Pid(EnergyKind[Loop, PidLoop]):
                 # Both run, as they may take turns. An error at the loop's own path would be resolved once it is up.
                 problems.append(Problem(path / "output", f"{loop.output} is also the output of {owner}"))
         return Plan(plan.bindings, tuple(problems), tuple(Pattern.exact(output).text for output in owners))
+
+    async def prepare(self, config: Config, plan: Plan[Loop], link: Link, tasks: TaskGroup) -> Plan[Loop]:
+        """Note which outputs will still have a loop."""
+        self._outputs = frozenset(loop.output for loop in plan.bindings.values())
+        return await super().prepare(config, plan, link, tasks)
 
     def uses(self, path: Path, spec: Loop) -> Iterator[Use]:
         """A loop's inputs and output. Its saved state lies among its own values."""
@@ -73,7 +81,7 @@ class Pid(EnergyKind[Loop, PidLoop]):
         return {path: (spec.output, "any manual value")} if is_by_name else {}
 
     async def run(self, path: Path, spec: Loop, link: Link) -> None:
-        """Run one loop. Its last output outlives it by one lease, which bridges a restart."""
+        """Run one loop. Unless it is removed, its last output outlives it by one lease, which bridges a restart."""
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:
             link.up()
             link.outputs.declare_manual(spec.inputs["manual"], spec.output)
@@ -85,6 +93,8 @@ class Pid(EnergyKind[Loop, PidLoop]):
             finally:
                 if not self.hand_on(link, controller):
                     link.tell(spec.inputs["saved"], controller.saved())
+                if not link.is_configured and spec.output not in self._outputs:
+                    await release(link, [inputs.point("output").command or spec.output])
 
 
 async def _restarted(loop: Loop, inputs: Inputs, link: Link) -> PidLoop:
@@ -145,6 +155,7 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
     saved_output = math.inf
     move_saved_at = -math.inf
     is_driving = controller.stepped_at is not None
+    author = with_rest(author_of(link), loop.low)
     tracker = Tracker()
     conditions = Conditions(link)
     while True:
@@ -160,11 +171,13 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
         except Failed as error:
             link.lacks(link.path / "input", error.code, error.message)
             if is_driving:
-                is_driving = await link.command({loop.output: ABSENT}, timeout=0) is None
+                is_driving = await link.command({loop.output: ABSENT}, timeout=0, author=author + RELEASED) is None
         else:
             link.works(link.path / "input")
             turn = Turn.from_value(image.value("turn"))
-            await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
+            await link.command(
+                {loop.output: output}, timeout=0, author=author, ttl=lease_s, answers=turn, volatile=True
+            )
             is_driving = True
             if stepped is controller and _should_follow(inputs):
                 comparison = compare_output(loop, image, output)

@@ -1,4 +1,4 @@
-"""Notices that an output has been given another device. Pure.
+"""Notices that an output has been given another device, and that a device has lost its output. Pure.
 
 A record describes one device: what it was sent, and what it has reported. If the owner corrects the address, the new
 device's first reading differs from that, and would count as a manual change. So a record has a checksum of its
@@ -8,7 +8,7 @@ address, which also reveals an edit that was made while the agent was down.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Any, Final
 
 from kvagents.framework.planning.attributes import Output
@@ -25,13 +25,24 @@ class Addresses:
         self._recorded: Final[dict[Path, list[int]]] = {}
         self._replaced: Final[set[Path]] = set()
         """The entries that have yet to start with their new device."""
+        self._devices: dict[Path, str] = {}
+        self._dropped: set[Path] = set()
+        """The entries of the last plan whose devices the present one lacks."""
 
-    def plan(self, addresses: Iterable[tuple[Output, str]]) -> None:
+    def plan(self, addresses: Sequence[tuple[Output, str]]) -> None:
         """Set the addresses of a new configuration."""
+        devices = {output.path: address or str(output.src) for output, address in addresses}
+        kept = set(devices.values())
+        self._dropped = {entry for entry, device in self._devices.items() if device not in kept}
+        self._devices = devices
         self._planned = {}
         for output, address in addresses:
             if address:
                 self._planned.setdefault(output.src, {})[output.path] = zlib.crc32(address.encode())
+
+    def is_dropped(self, output: Output) -> bool:
+        """Return True if no output of the present plan has the device that this one has had."""
+        return output.path in self._dropped
 
     def recall(self, src: Path, record: dict[str, Any]) -> None:
         """Take the addresses from the record of an earlier run."""

@@ -21,9 +21,10 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import SENT
+from kvagents.framework.errors import shown
 from kvagents.framework.planning.profiles import STOP
 from kvnode.model.fencing import DEPOSED
-from kvnode.model.holds import ENDED, Intent, SafetyHold
+from kvnode.model.holds import ENDED, RENEWS, Intent, SafetyHold, is_guard
 from kvnode.model.outcomes import Last, Outcome, Result
 from kvnode.model.trial import HELD_BACK
 
@@ -40,6 +41,12 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
         wishes.end(device, part, command)
         return
     is_control_loops = command.lease_s is not None and command.is_automatic
+    if is_control_loops:
+        follow_guard(device, part, command)
+    guard = part.watchdog.guard
+    if guard is not None and intent is not Intent.RELEASE and command.value != guard.value:
+        part.overrule(command, f"the guard of {guard.holder} keeps it at {shown(guard.value)}")
+        return
     if part.result(command) == HELD_BACK and not is_control_loops and _is_answered(part, command):
         return  # a trial has refused it. A rule wishes anew if it still has a cause
     if intent is Intent.WISH and part.traits.takes_wishes:
@@ -56,6 +63,17 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
         end_lease(device, part, command)
     elif command != part.watchdog.command:  # a binding that restarts gets its command again
         _take_command(device, part, command)
+
+
+def follow_guard(device: DeviceState, part: PartState, lease: Command | None) -> None:
+    """Put a guard in force, or end it. It ends a hand hold of another value, and suspends such a safety hold."""
+    guard = lease if lease is not None and not lease.is_over and is_guard(lease.author, part.traits.src) else None
+    if guard is None and part.watchdog.guard is None:
+        return
+    part.watchdog.set_guard(guard, device.now)
+    if guard is not None and device.choices.is_held and part.slots.last_value.value != guard.value:
+        manual.end_choice(device, device.choices.current.since)
+    device.safety.enforce()
 
 
 def _is_answered(part: PartState, command: Command) -> bool:
@@ -83,7 +101,11 @@ def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
 
 def impose(device: DeviceState, part: PartState, hold: SafetyHold | None) -> None:
     """Set or clear the safety hold on a part. Commands arrive only after the first such event."""
-    if part.received.take_hold(None if part.traits.rules.is_action else hold):
+    staying = part.received.staying
+    has_changed = part.received.take_hold(None if part.traits.rules.is_action else hold)
+    if staying is not None and (hold is None or hold.holder != staying.holder):
+        manual.keep_held_value(device, part, staying)
+    if has_changed:
         if hold is None:
             device.on_hold_ended()
         device.safety.enforce()
@@ -107,6 +129,8 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
     is_new_command = command.lease_s is None and not is_known
     if ruling is not None and is_new_command and not device.safety.agrees(part, command.value):
         return ruling.refusal
+    if RENEWS in command.mark.after and not device.choices.current.admits(command.mark.after):
+        return device.choices.refusal or f"{device.choices.current.by or 'a person'} chose otherwise"
     return device.choices.refusal if command.is_automatic else None
 
 
@@ -124,6 +148,8 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
         return
     part.watchdog.on_judged(request_slot.renewal_deadline(device, part), is_admitted=True)
     lease_ends = device.now + (command.lease_s or math.inf)
+    if command.lease_s is not None:
+        part.watchdog.await_rest(part.traits.rest_of(command), lease_ends)
     if command.dot == part.records.at_start.dot and part.result(command) is None:
         part.answer(command, SENT)  # an earlier run did not see the answer
     if was_executed and command.lease_s is not None:
@@ -175,10 +201,12 @@ def end_lease(device: DeviceState, part: PartState, command: Command) -> None:
     if command == part.watchdog.command:
         return
     was_executed = part.records.at_start.has_executed(command)
-    ends_last_command = replace(command, is_over=False) == part.watchdog.command
+    ends_last_command = replace(command, is_over=False, is_withdrawn=False) == part.watchdog.command
     was_taken = was_executed or command.dot == part.records.current.dot or ends_last_command
     part.watchdog.on_lease_end(command, was_executed=was_executed, has_fail_safe=part.slots.fail_safe is not None)
     part.slots.withdraw()
+    if not command.is_withdrawn and ends_last_command:
+        part.watchdog.await_rest(part.watchdog.rest, device.now)
     if part.slots.fail_safe is None:
         part.repeat.cancel()  # so that the device's own time-out can strike
     if not was_taken:

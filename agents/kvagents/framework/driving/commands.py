@@ -27,6 +27,8 @@ class Command:
     lease_s: float | None = None
     is_over: bool = False
     user: str | None = None
+    is_withdrawn: bool = False
+    """True for a lease that was deleted without the mark of a release, as when its controller stops for a while."""
 
     @property
     def holder(self) -> str | None:

@@ -16,7 +16,7 @@ from kvagents.framework.planning.attributes import Output
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.data.lateness import AGAIN
-from kvnode.model.holds import HOLDS, Mark, SafetyHold, is_automatic
+from kvnode.model.holds import HOLDS, RELEASED, Mark, SafetyHold, is_automatic
 
 if TYPE_CHECKING:
     from kvagents.framework.driving.driver_interface import DriverInterface
@@ -75,7 +75,7 @@ class FollowedCommands:
         elif self._turns is not None:
             self._on_setpoint(item, self._turns)
         elif item.deleted:  # that has no effect, except on a lease
-            self._end_lease()
+            self._end_lease(is_withdrawn=not item.expired and RELEASED not in item.author)
         else:
             self._last_command = _command(item)
             self._driver.dispatch(DeviceMachine.commanded, self._last_command)
@@ -89,9 +89,10 @@ class FollowedCommands:
         elif not answers_a_turn(change.author) and change.lease is None:
             self._driver.dispatch(DeviceMachine.commanded, _command(change))
 
-    def _end_lease(self) -> None:
+    def _end_lease(self, *, is_withdrawn: bool = False) -> None:
         if self._last_command is not None and self._last_command.lease_s is not None:
-            self._driver.dispatch(DeviceMachine.commanded, replace(self._last_command, is_over=True))
+            notice = replace(self._last_command, is_over=True, is_withdrawn=is_withdrawn)
+            self._driver.dispatch(DeviceMachine.commanded, notice)
 
 
 def _command(item: Change) -> Command:

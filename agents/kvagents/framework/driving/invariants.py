@@ -14,6 +14,7 @@ from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.profiles import STOP
+from kvnode.model.causes import Reason
 
 
 def check_device(device: DeviceState) -> list[str]:
@@ -48,8 +49,8 @@ def _of_slots(device: DeviceState, part: PartState) -> Iterator[tuple[str, objec
     yield "the record is saved after each event", part.records.saved == part.records.current
     if slots.safety is not None:
         yield "only a locked part has a safety target", slots.is_locked
-    if slots.fail_safe is not None:
-        yield "only an output with fail_safe falls back", part.traits.rules.fail_safe is not NOTHING
+    if slots.fail_safe is not None and slots.fail_safe.reason in (Reason.NODE_LOST, Reason.TRIAL):
+        yield "only an output with fail_safe falls back without a node", part.traits.rules.fail_safe is not NOTHING
     if slots.request is not None and slots.request.cause is Cause.HAND_HOLD:
         yield "a hand hold is requested only while it lasts", device.choices.is_held
 

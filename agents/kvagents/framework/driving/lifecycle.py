@@ -20,6 +20,7 @@ from kvagents.framework.driving.parts import PartState, Traits, Write
 from kvagents.framework.driving.records import recalled_part
 from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
+from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.profiles import MAIN
 from kvnode.core.path import Path
 from kvnode.model.causes import Reason
@@ -79,7 +80,7 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
     is_held = decision.hold or decision.safety or decision.safety_due
     goal = decision.goal if is_held or traits.is_set_at_start else None
     lost = None if traits.has_run_out(record.time, device.wall) else record.dot or None
-    decision = replace(decision, goal=goal, sent=None, found=None, lost=lost, origins=None, cause=None)
+    decision = replace(decision, goal=goal, sent=None, found=None, lost=lost, origins=None, cause=None, rest=None)
     return replace(record, decision=decision)
 
 
@@ -106,6 +107,8 @@ def caught_up(device: DeviceState, part: PartState) -> None:
     part.binding.catch_up()
     if was_caught_up or traits.turn is not None:
         return
+    if is_first_start and not part.watchdog.is_leased:  # its controller may be starting too
+        part.watchdog.await_rest(part.watchdog.rest, device.now + traits.rules.fail_safe_after_s)
     _restore_choice(device, part)
     if not part.binding.has_command:
         _end_missing_lease(device, part, is_first_start=is_first_start)
@@ -165,6 +168,21 @@ def leave(device: DeviceState, part: PartState, reason: Reason = Reason.AGENT_ST
     """Return the last write before the agent shuts down, unless a safety hold says what is safe."""
     manual.count_hold(device)
     fail_safe.fall_back(part, reason)
+    return _last_write(device, part)
+
+
+def let_go(device: DeviceState, part: PartState) -> Write | None:
+    """Return the last write to a device that has been removed or disabled, or has lost its output to another."""
+    manual.count_hold(device)
+    value = fail_safe.parting_value(device, part)
+    if value is NOTHING:
+        return None
+    admission.impose(device, part, None)
+    fail_safe.fill(part, value, Reason.AGENT_STOPPED)
+    return _last_write(device, part)
+
+
+def _last_write(device: DeviceState, part: PartState) -> Write | None:
     reconcile.pursue_targets(device)
     delivery = part.delivery
     if delivery is None or delivery.cause is not Cause.FAIL_SAFE:

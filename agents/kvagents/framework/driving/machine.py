@@ -47,6 +47,7 @@ class DeviceMachine(DeviceState):
     caught_up = lifecycle.caught_up
     stop = lifecycle.stop
     leave = lifecycle.leave
+    let_go = lifecycle.let_go
     await_hosts = lifecycle.await_hosts
 
     # A command or a safety hold arrives

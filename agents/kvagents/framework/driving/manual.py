@@ -19,7 +19,7 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.driving.verdicts import DONE
-from kvnode.model.holds import DEVICE, MAX_HOLD_S
+from kvnode.model.holds import DEVICE, MAX_HOLD_S, SafetyHold
 from kvnode.model.outcomes import Outcome, Result, unmarked
 
 ONE_TOUCH_S: Final = 5.0
@@ -76,8 +76,20 @@ def choose_at_device(device: DeviceState, part: PartState) -> None:
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
         sibling.repeat.pause()
+    if not part.watchdog.is_leased:
+        part.watchdog.await_rest(None)
     request_slot.keep_reported_value(part)
     wishes.judge(device)
+
+
+def keep_held_value(device: DeviceState, part: PartState, hold: SafetyHold) -> None:
+    """Make the value of a safety hold that ends a choice, so that nothing older than its end moves the device."""
+    if device.choices.is_held and part.slots.last_value.value == hold.value:
+        return
+    device.choices.make(hold.holder, f"{hold.holder} {device.wall}", part.traits.src, 0, device.now, device.wall)
+    for sibling in device.parts.values():
+        request_slot.end_standing(device, sibling)
+    request_slot.replace_own_value(part, hold.value)
 
 
 def release(device: DeviceState, part: PartState, command: Command) -> None:
@@ -110,6 +122,7 @@ def count_hold(device: DeviceState) -> None:
             newest = part.received.newest
             if newest is not None and newest.is_over:  # its controller has died in the meantime
                 fail_safe.abandon(part)
+                part.watchdog.await_rest(part.traits.rest_of(newest), device.now)
 
 
 def reinstate_hold(device: DeviceState, part: PartState) -> None:

@@ -29,7 +29,7 @@ from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 from kvnode.model.causes import Attribution
 from kvnode.model.device_model.entrances import OPENING_S, is_awaited
-from kvnode.model.holds import MID_RUN, Decision
+from kvnode.model.holds import MID_RUN, Decision, SafetyHold, named_rest
 from kvnode.model.outcomes import Last, Outcome, Result
 
 
@@ -57,6 +57,13 @@ class Traits:
         """Return True if ``renew_within`` has ended a command of this date."""
         within_s = self.rules.renew_within_s
         return within_s is not None and (written is None or (wall - written).total_seconds() >= within_s)
+
+    def rest_of(self, lease: Command) -> Any:
+        """Return the rest value that a lease names, unless the output has a fail-safe value or it would move a door."""
+        value = named_rest(lease.author, self.src)
+        if value is None or self.rules.fail_safe is not NOTHING or self.rules.is_action or self.is_timed(value):
+            return None
+        return value
 
     def must_not_repeat(self, value: Any) -> bool:
         """Return True if a second write of this value could do harm, as for an action or a door."""
@@ -233,6 +240,13 @@ class PartState:
         result = self.result(self.watchdog.command)
         has_failed = result is not None and result.outcome in (Outcome.FAILED, Outcome.EXPIRED)
         return min(self.watchdog.renew_by, self.watchdog.unrenewed_by) if has_failed else self.watchdog.renew_by
+
+    @property
+    def hold(self) -> SafetyHold | None:
+        """The safety hold on this part, unless a controller's guard forbids its value."""
+        hold = self.received.hold
+        guard = self.watchdog.guard
+        return None if hold is not None and guard is not None and hold.value != guard.value else hold
 
     @property
     def is_left_on(self) -> bool:

@@ -32,6 +32,10 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
         origins=saved.origins,
     )
     part.slots.remember(saved.goal)
+    if traits.rules.fail_safe is NOTHING and saved.renew_within is None:
+        part.watchdog.await_rest(saved.rest)
+    if saved.stays and saved.safety is not None and saved.via is None:
+        part.received.staying = SafetyHold(traits.src, saved.safety, saved.afterwards, stays=True)
     if saved.safety is not None or saved.safety_due:
         part.losses.lose_value(Loss.SAFETY_HOLD)
     return part
@@ -59,11 +63,13 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         reported = part.records.saved.decision.found  # nor must a moving blind
     lost = part.losses.command if part.losses.command == part.records.current.dot else None
     outdated = part.received.outdated
-    afterwards = (
-        None if ruling is None or part.watchdog.is_leased or traits.turn else value_after_hold(part, ruling, choice)
-    )
+    stays = safety is not None and safety.stays
+    is_controlled = (part.watchdog.is_leased or traits.turn) and not stays
+    afterwards = None if ruling is None or is_controlled else value_after_hold(part, ruling, choice)
+    renew_within = traits.rules.renew_within_s
+    rest = part.watchdog.rest if renew_within is None or traits.rules.fail_safe is NOTHING else traits.rules.fail_safe
     cause = part.causes.current
-    values = last_value, sent, reported, afterwards
+    values = last_value, sent, reported, afterwards, stays, rest
     facts = choice, safety, is_safety_due, is_busy, outdated, values, lost, part.origins, cause
     if facts == part.records.noted:
         return
@@ -90,6 +96,9 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         replaced=choice.replaced,
         afterwards=afterwards,
         cause=None if cause is None else cause.entry(),
+        stays=stays,
+        rest=rest,
+        renew_within=renew_within,
     )
     part.records.note_decision(decision, facts)
 

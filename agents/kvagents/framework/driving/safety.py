@@ -37,12 +37,12 @@ class Safety:
     def enforce(self) -> None:
         """Fill the safety slots. The hold of the highest rank rules, and contradicting holds wait."""
         ruler = _ruling_part(self._parts)
-        ruling = None if ruler is None else ruler.received.hold
+        ruling = None if ruler is None else ruler.hold
         self.ruling = ruling
         self._held = {}
         for part in self._parts.values():
-            if ruler is not None and part.received.hold is not None and not _must_wait(part, ruler):
-                self._held[part] = part.received.hold
+            if ruler is not None and part.hold is not None and not _must_wait(part, ruler):
+                self._held[part] = part.hold
         for part in self._parts.values():
             slots = part.slots
             hold = self._held.get(part)
@@ -55,6 +55,8 @@ class Safety:
                 slots.safety = None
                 if hold is not None:
                     _fill_safety_slot(part, hold)
+            elif slots.safety is not None:
+                slots.safety.hold = hold  # what follows it may have changed
 
     def agrees(self, part: PartState, value: Any) -> bool:
         """Return True if a value asks for what the holds demand anyway. The pulse of a gate's relay never does."""
@@ -153,16 +155,16 @@ def _ruling_part(parts: dict[Path, PartState]) -> PartState | None:
     ranks = {
         part: (-hold.rank, hold.holder, bool(part.traits.profile.power(hold.value)))
         for part in parts.values()
-        if (hold := part.received.hold) is not None
+        if (hold := part.hold) is not None
     }
     return min(ranks, key=ranks.__getitem__, default=None)
 
 
 def _must_wait(part: PartState, ruler: PartState) -> bool:
     """Return True if the safety hold of a part contradicts the ruling hold."""
-    if part.received.hold is None or ruler.received.hold is None:
+    if part.hold is None or ruler.hold is None:
         return False
-    return ruler.contradicts(ruler.received.hold.value, part, part.received.hold.value)
+    return ruler.contradicts(ruler.hold.value, part, part.hold.value)
 
 
 def _power_of(part: PartState, value: Any) -> bool | None:
@@ -203,6 +205,8 @@ def restore_after_hold(part: PartState) -> None:
 def value_after_hold(part: PartState, ruling: SafetyHold, choice: Decision) -> Any:
     """Return the value that a part would have if the safety hold ended now, or None for an unknown value."""
     main = part.main
+    if part.received.staying is not None:
+        return part.received.staying.value
     then = ruling.then if choice.hold is None else {}
     if part.traits.src in then:
         return then[part.traits.src]

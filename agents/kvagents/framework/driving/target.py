@@ -69,7 +69,7 @@ class Slots:
     safety: Target | None = None
     """Invariant: filled only while the part is locked."""
     fail_safe: Target | None = None
-    """Invariant: filled only for an output with ``fail_safe``."""
+    """The fail-safe value, or the rest value of an output that has none."""
     request: Target | None = None
     """The hand hold, command or wish that was admitted last. Invariant: a hand hold leaves the slot at its end."""
     last_value: Target = field(default_factory=lambda: Target(None, Cause.RESTORE, is_due=False))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 
-from kvagents.framework.driving import fail_safe, manual, reconcile, repetition
+from kvagents.framework.driving import admission, fail_safe, manual, reconcile, repetition
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Ask, PartState, Write
@@ -38,6 +38,10 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     if now >= part.renewal_due and not device.choices.is_held:
         part.watchdog.stop_timer()
         fail_safe.abandon(part)
+    if now >= fail_safe.rest_deadline(part):
+        fail_safe.rest(part)
+    if now >= part.watchdog.guard_ends:
+        admission.follow_guard(device, part, None)
     reconcile.pursue_targets(device)
     if now >= part.repeat.due:
         repetition.repeat(device, part)
@@ -51,6 +55,8 @@ def deadline(device: DeviceState, part: PartState) -> float:
     return min(
         device.choices.hold_due,
         part.repeat.due,
+        fail_safe.rest_deadline(part),
+        part.watchdog.guard_ends,
         part.presence.reads_until,
         part.presence.returns_until,
         part.renewal_due if device.choices.current.hold is None else math.inf,

@@ -61,6 +61,9 @@ def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> Non
         return
     if delivery is part.delivery:
         part.watchdog.settle()
+        lease = delivery.target.command
+        if lease is None or lease.lease_s is None:
+            part.watchdog.await_rest(None)
     manual.replace_by_command(device, part, delivery)
     is_temporary = delivery.cause is Cause.FAIL_SAFE and (device.choices.is_held or part.traits.rules.restore)
     if not is_temporary:

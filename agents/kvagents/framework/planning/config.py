@@ -9,6 +9,7 @@ own. Shared settings are therefore written once::
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -50,6 +51,15 @@ class Plan(Generic[Spec]):
     bindings: Mapping[Path, Spec]
     problems: tuple[Problem, ...] = ()
     volatile: tuple[str, ...] = ()
+
+
+CONFIGURED: Final = "configured"
+"""The key of an agent's status that has the checksum of the entries which it has put into effect."""
+
+
+def checksum_of(written: Mapping[Path, datetime]) -> int:
+    """Return a checksum of an agent's entries, given the times at which they were written."""
+    return zlib.crc32(repr(sorted((str(path), time.timestamp()) for path, time in written.items())).encode())
 
 
 _NO_ATTRIBUTES: Final[Mapping[str, Any]] = MappingProxyType({})

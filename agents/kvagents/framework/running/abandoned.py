@@ -1,7 +1,7 @@
-"""Finds the devices that an edit takes away from their driver or their controller. Pure.
+"""Finds the devices that an edit takes away from their driver. Pure.
 
-Unlike a rule, these keep no account of what they have set. So this names the candidates, and
-:func:`~.edits.still_affected` keeps those that are on.
+The driver ends what a program has set. :func:`~.edits.still_affected` keeps the devices that stay on all the same:
+those that a person has switched on, and those that are out of reach.
 """
 
 from __future__ import annotations
@@ -25,8 +25,6 @@ class Abandoned(NamedTuple):
     entry: Path
     point: Path
     value: Unread
-    is_unbound: bool
-    """True if it loses its driver, and False if it loses its controller."""
 
 
 class _Bound(NamedTuple):
@@ -36,7 +34,7 @@ class _Bound(NamedTuple):
 
 
 def abandoned(before: Survey, after: Survey, trial: HouseTrial) -> Iterator[Abandoned]:
-    """Yield the devices that nothing will set back. Those that the present `trial` holds back were never set."""
+    """Yield the devices that lose their output. Those that the present `trial` holds back were never set."""
     setpoints = {use.target for use in (*before.uses, *after.uses) if use.is_exclusive}
     was_bound = _bound(before, setpoints)
     now_bound = _bound(after, setpoints)
@@ -52,11 +50,7 @@ def abandoned(before: Survey, after: Survey, trial: HouseTrial) -> Iterator[Aban
         successors = [] if heir is None else now_controlled.get(heir, [])
         is_renamed = heir is not None and point not in now_bound
         if not (is_unchanged or is_renamed or successors):
-            yield Abandoned(output.path, point, Unread.LEVEL if controllers else Unread.SWITCH, is_unbound=True)
-        elif output.rules.fail_safe is NOTHING and not any(use.is_exclusive for use in successors):
-            for use in controllers:
-                if use.is_exclusive:
-                    yield Abandoned(use.entry, point, Unread.LEVEL, is_unbound=False)
+            yield Abandoned(output.path, point, Unread(bool(controllers), output.rules.fail_safe is not NOTHING))
 
 
 def forgotten(before: Survey, after: Survey) -> Iterator[tuple[Path, str]]:

@@ -123,10 +123,10 @@ def consequences(
     for entry, outputs in _left_on(before, after):
         if entry not in following:
             affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(leaves=outputs)
-    for entry, point, value, is_unbound in abandoned(before.survey, after.survey, HouseTrial.of(entries)):
+    for entry, point, value in abandoned(before.survey, after.survey, HouseTrial.of(entries)):
         user = affected.get(entry, Affected(entry, entry_name(entry), [], []))
         output = Unowned(point, before.wording.name_of(point), value)
-        affected[entry] = user._replace(leaves=(*user.leaves, output), unbinds=is_unbound)
+        affected[entry] = user._replace(leaves=(*user.leaves, output), unbinds=True)
     for entry, state in forgotten(before.survey, after.survey):
         affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(forgets=state)
     return Consequences(

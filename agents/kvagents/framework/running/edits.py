@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from enum import Enum, auto
-from typing import Any, Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 from kvagents.framework.errors import shown
 from kvagents.framework.tree.reads import entries_below, value_at
 from kvnode.client import Client, Del, KvError, Put, Refused
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.holds import Decision, rest_after
+from kvnode.model.sources import Quality
 from kvnode.model.trial import TRIAL
 from kvnode.model.wording import listed
+
+if TYPE_CHECKING:
+    from kvnode.client.points import PointState
 
 STATES: Final = Path(("@", "rules"))
 _RULES: Final = Path(("agent", "rules"))
@@ -48,13 +52,12 @@ class Edit(NamedTuple):
         return bool(self.deleted) or any(path[:2] != ("agent", "rules") for path in providers)
 
 
-class Unread(Enum):
-    """Stands for the present value of an output, until :func:`still_affected` has read it."""
+class Unread(NamedTuple):
+    """Stands for the value of an output that loses its driver, until :func:`still_affected` has read it."""
 
-    SWITCH = auto()
-    """It matters only if it is on."""
-    LEVEL = auto()
-    """Any number but 0 matters too."""
+    is_level: bool
+    """True if any number but 0 matters, and not only "on"."""
+    has_fail_safe: bool
 
 
 class Unowned(NamedTuple):
@@ -118,7 +121,7 @@ class Affected(NamedTuple):
     def _leaving(self, staying: str) -> str:
         if self.unbinds:
             return f"let go of its present device, so {staying} at the old address"
-        return f"not finish, so {staying}" if self.sort == "rule" else f"give up control, so {staying}"
+        return f"not finish, so {staying}"
 
 
 class Consequences(NamedTuple):
@@ -180,11 +183,27 @@ async def _as_it_stays(kv: Client, output: Unowned) -> Unowned | None:
     if not isinstance(output.value, Unread):
         return output if await is_still(kv, output.path, output.value) else None
     with suppress(Refused):
-        value = await value_at(kv, output.path)
-        is_level = output.value is Unread.LEVEL and isinstance(value, (int, float))
-        if value is True or (is_level and value):
+        state = await kv.point(output.path)
+        value = None if state.reading is None else state.reading.value
+        is_on = value is True or (output.value.is_level and isinstance(value, (int, float)) and value)
+        if is_on and not _is_ended(state, output.value):
             return output._replace(value=value)
     return None
+
+
+def _is_ended(state: PointState, output: Unread) -> bool:
+    """Return True if the driver gives a device another value before it lets go."""
+    decision = state.decision or Decision()
+    command = state.command
+    if state.verdict.quality is Quality.LOST or state.reading is None:
+        return False
+    if decision.safety is not None:
+        return state.reading.value is True and not decision.stays
+    if output.has_fail_safe or decision.rest is not None:
+        return True
+    if command is None or decision.is_chosen(command.path):
+        return False
+    return rest_after(command.author, command.path, command.value, state.point.kind_name) not in (None, command.value)
 
 
 async def _visible_below(kv: Client, tops: Iterable[Path]) -> dict[Path, Any]:

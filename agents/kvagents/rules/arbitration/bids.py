@@ -12,9 +12,9 @@ At any time, give_way ends a bid in favour of a newer bid. ``arbiter`` decides t
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.rules.model.running import Running
@@ -65,6 +65,27 @@ class Bid:
         """True if a later step of the same run will set the device again."""
         later = (act for step in self.running.run.steps for act in step.acts if isinstance(act, Write))
         return any(write.device == self.write.device for write in later)
+
+    @property
+    def replaced_at(self) -> datetime | None:
+        """The latest time at which a later step of the run sets the same output."""
+        run = self.running.run
+        if run.step_at is None:
+            return None
+        time = run.step_at - timedelta(seconds=run.steps[0].wait_s)
+        for step in run.steps:
+            time += timedelta(seconds=step.wait_s)
+            if any(act.path == self.write.path for act in step.acts):
+                return time
+        return None
+
+    @property
+    def is_upheld(self) -> bool:
+        """True for a value in force that a state rule, a week or a running sequence answers for."""
+        want = self.want
+        if want.is_waiting or want.postponed or want.replaced or want.is_restored or self.needs_cause:
+            return False
+        return self.rule.is_state or self.is_mid_run or bool(self.running.slot_values())
 
     @property
     def can_wait(self) -> bool:
@@ -197,6 +218,15 @@ def on_do(state: State, last_wants: Mapping[Path, Want]) -> None:
     """Drop the bids of the last run when ``do`` begins, apart from the bids that have just undone the run."""
     state.wants = {path: want for path, want in state.wants.items() if want is not last_wants.get(path)}
     state.former_authors = []
+
+
+def on_retired(state: State, outputs: Iterable[Path]) -> None:
+    """Let a rule that has been ended at these outputs bid there again, should it come back."""
+    for path in state.wants.keys() & outputs:
+        want = state.wants[path]
+        if not want.is_hold:
+            is_scheduled = want.is_scheduled or not state.active  # so that it can wait
+            state.wants[path] = replace(want, is_waiting=True, postponed=None, is_scheduled=is_scheduled)
 
 
 def on_rename(state: State, former_author: str) -> None:

@@ -120,6 +120,16 @@ class DeviceAgents:
         """Return True if an agent enforces some safety hold, be it one of a higher rank."""
         return any(record.decision.safety is not None for record in self._of(command))
 
+    def would_undo(self, command: Path, holder: str) -> bool:
+        """Return True if an agent enforces a safety hold, and would leave its value when the hold ends."""
+        return any(record.decision.safety == holder and not record.decision.stays for record in self._of(command))
+
+    def renewal_limit(self, command: Path, value: Any) -> timedelta | None:
+        """Return the ``renew_within`` of an output, unless this is its fail-safe value."""
+        decisions = (record.decision for record in self._of(command))
+        limits_s = [one.renew_within for one in decisions if one.renew_within and one.rest != value]
+        return timedelta(seconds=min(limits_s)) if limits_s else None
+
     def is_held(self, command: Path, now: datetime) -> bool:
         """Return True if a hold or a safety rule keeps the rules from the device."""
         if any(record.decision.hold or record.decision.safety for record in self._of(command)):

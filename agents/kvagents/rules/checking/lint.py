@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kvagents.framework import Problem
-from kvagents.rules.checking.returns import unmeant_returns
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.parsing.values import PLACEHOLDER
 from kvnode.model.literals import MISFIT
@@ -19,7 +18,6 @@ _PATH_IN_BRACES: Final = re.compile(r"(?<!\{)\{ *(home\.[\w.]+) *\}(?!\})")
 def rule_warnings(rule: Rule, entry: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield the warnings for a rule and its entry."""
     path = rule.path
-    yield from unmeant_returns(rule)
     if _thresholds_overlap(str(entry.get("while")), str(entry.get("until"))):
         message = "while and until both hold between their two limits; swap the limits"
         yield Problem(path, message, "until", MISFIT, is_warning=True)

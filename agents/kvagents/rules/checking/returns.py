@@ -1,14 +1,12 @@
-"""Says what becomes of a device when a safety hold ends, and warns where that may undo the protection. Pure."""
+"""Says what becomes of a device when a safety hold ends. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final
+from typing import Any, Final
 
-from kvagents.framework import Problem
 from kvagents.rules.parsing.rule import Earlier, Rule, Step, Write
 from kvnode.core.path import Path
-from kvnode.model.literals import literal_text
 
 ALARMS: Final = ("leak", "smoke", "problem")
 """The kinds of sensors that can fall silent while the danger remains. Gas and carbon monoxide are a ``problem``."""
@@ -19,7 +17,10 @@ def ends_of_holds(rule: Rule) -> Iterator[str]:
     ends = _devices(rule.otherwise)
     for device, held in _held(rule).items():
         end = ends.get(device)
-        if end is not None and not isinstance(end.value, Earlier):
+        if stays(rule, held):
+            unless = "" if reads_alarm(rule) else ", unless another rule is active"
+            yield f"when the hold ends, {held.path} stays as it is{unless}"
+        elif end is not None and not isinstance(end.value, Earlier):
             yield f"when the hold ends, {held.path} follows else, unless it is held by hand or another rule is active"
         elif end is not None or _returns(held):
             yield f"when the hold ends, {held.path} returns to what people or rules last asked for"
@@ -27,26 +28,23 @@ def ends_of_holds(rule: Rule) -> Iterator[str]:
             yield f"when the hold ends, {held.path} stays as it is"
 
 
-def returning_after_alarm(rule: Rule) -> list[Write]:
-    """Return the holds of an alarm's rule whose devices return at its end, because ``else`` says nothing about them."""
-    kinds = (rule.domains[source].kind for source in rule.triggers if source in rule.domains)
-    if not any(kind is not None and kind.name in ALARMS for kind in kinds):
-        return []
-    ends = _devices(rule.otherwise)
-    return [write for device, write in _held(rule).items() if device not in ends and _returns(write)]
+def reads_alarm(rule: Rule) -> bool:
+    """Return True if a rule is triggered by one of the `ALARMS`."""
+    return not rule.sensed_kinds.isdisjoint(ALARMS)
 
 
-def unmeant_returns(rule: Rule) -> Iterator[Problem]:
-    """Warn of the devices that return as soon as an alarm is over."""
-    returning = returning_after_alarm(rule)
-    if not returning:
-        return
-    first = returning[0]
-    names = ", ".join(str(write.path) for write in returning)
-    value = literal_text(first.value) if first.is_constant else "VALUE"
-    fault = f"when the alarm ends, {names} will return to the earlier value, although the danger may remain"
-    remedy = f"add else: {{{first.path}: {value}}} to prevent that, or else: {{restore: {first.path}}} to allow it"
-    yield Problem(rule.path, f"{fault}; {remedy}", is_warning=True)
+def stays(rule: Rule, held: Write) -> bool:
+    """Return True if a held value stays after an alarm, or at a shut valve. ``else`` may ask for another."""
+    ends = (write for write in rule.else_writes if write.device == held.device)
+    if not _returns(held) or any((end.path, end.value) != (held.path, held.value) for end in ends):
+        return False
+    return reads_alarm(rule) or (held.is_valve and held.switches_off(held.value))
+
+
+def needs_owner(rule: Rule, held: Write, value: Any) -> bool:
+    """Return True if a hold runs a device, such as a heater against frost. Only such a hold ends when its rule goes."""
+    is_kept = any(write.path == held.path and write.value == value for write in rule.else_writes)
+    return held.switches_on(value) and not is_kept and not reads_alarm(rule)
 
 
 def _held(rule: Rule) -> dict[Path, Write]:

@@ -6,14 +6,18 @@ from collections.abc import Callable, Container, Mapping
 from datetime import datetime
 from typing import Any
 
+from kvagents.framework import is_number
 from kvagents.rules.arbitration.outputs import Outputs
+from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.branches import certain_steps
 from kvagents.rules.model.current_run import last_writes
 from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.footprint import Setting, Undone, is_level
 from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import State
 from kvagents.rules.parsing.rule import Earlier, Write
 from kvnode.core.path import Path
+from kvnode.model.holds import with_rest
 
 
 def on_start(running: Running, clause: str) -> None:
@@ -41,7 +45,8 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
     state = running.state
     if not running.is_in_force:
         state.footprint = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
-    if not state.footprint:
+    state.endings = _idle_endings(running) if rule.idle_outputs else {}
+    if not state.active and not running.run.steps and not state.footprint:
         return
     later = last_writes(running.run.steps)
     if state.active:
@@ -53,6 +58,61 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
         setting.is_temporary = write is not None
         setting.is_override = write is not None and isinstance(write.value, Earlier)
         setting.end = None if write is None else end_of(write)
+    for path in later.keys() - state.footprint.keys() - state.endings.keys():
+        write = later[path]
+        end = None if write.is_action or rule.is_safety else end_of(write)
+        is_of_else = write in rule.else_writes
+        if end is not None and (is_of_else or write.switches_off(end)):
+            state.endings[path] = _ending(running, write, None, end)
+
+
+def _idle_endings(running: Running) -> dict[Path, Setting]:
+    """Return the ends of what a thermostat runs while it is inactive. Its ``else`` must not be the last word."""
+    endings = {}
+    for write in running.rule.else_writes:
+        want = running.state.wants.get(write.path)
+        if write.path in running.rule.idle_outputs and want is not None:
+            endings[write.path] = _ending(running, write, want.value, False)
+    return endings
+
+
+def _ending(running: Running, write: Write, value: Any, end: Any) -> Setting:
+    began = running.state.runs[0].time if running.state.runs else running.state.since
+    assert began is not None
+    is_override = isinstance(write.value, Earlier)
+    return Setting(write.command, write.device, value, began, "", is_temporary=True, end=end, is_override=is_override)
+
+
+def on_retired(state: State, ends: Mapping[Path, Setting]) -> None:
+    """Record that a rule which does not run has given these outputs their ends."""
+    state.endings = {path: setting for path, setting in state.endings.items() if path not in ends}
+    for path in ends.keys() & state.footprint.keys():
+        state.footprint[path].value = state.footprint[path].end = ends[path].end
+
+
+def with_rest_marks(running: Running, act: Act) -> None:
+    """Tell the devices' agents how to end these writes, where :func:`rest_after` would conclude otherwise."""
+    state = running.state
+    for writes in running.rule.devices.values():
+        for write in writes:
+            if write.command == write.path or write.is_action or write.command not in act.authors:
+                continue
+            rest = _rest(running, write, act.writes[write.command], state.footprint.get(write.path))
+            if rest is not None:
+                act.authors[write.command] = with_rest(act.authors[write.command], rest)
+
+
+def _rest(running: Running, write: Write, value: Any, setting: Setting | None) -> Any:
+    if write.switches_on(value):
+        want = running.state.wants.get(write.path)
+        is_else = running.rule.is_state and not running.state.active and not running.run.steps
+        if (want is not None and want.is_restored) or (is_else and write.path not in running.rule.idle_outputs):
+            return value  # the rule has only given it back
+    end = None if setting is None else setting.end
+    if setting is None or end is None or isinstance(value, bool):
+        return None
+    is_lower = is_number(end) and is_number(value) and end < value
+    return end if is_lower or end == "off" or (setting.is_override and is_number(end)) else None
 
 
 def note_undoing(running: Running, outputs: Outputs, now: datetime) -> None:
@@ -118,6 +178,7 @@ def follow_declarations(running: Running) -> None:
         if (setting := running.state.footprint.get(write.path)) is not None:
             setting.command = write.command
             setting.device = write.device
+            setting.needs_owner = Setting.of(running.rule, write, setting.value, setting.time).needs_owner
 
 
 def derive(running: Running) -> None:

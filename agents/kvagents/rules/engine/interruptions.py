@@ -109,7 +109,7 @@ class Interruptions:
             wrote = state.runs[0].wrote
             running.run.drop_undo_values({write.command for write in rule.writes if write.path not in wrote})
         steps = () if progress is None else progress.remaining(rule)
-        can_continue = steps and state.runs and not running.paused_until(now)
+        can_continue = steps and state.runs and not running.is_suspended(now)
         if progress is not None and can_continue and self._is_in_time(running, progress, now):
             running.run.resume(progress, now, awaits_time_server=self._facts.awaits_time_server)
             self._steps.save_progress(running, now)

@@ -44,7 +44,7 @@ def _of_run(running: Running, now: datetime) -> Iterator[tuple[str, object]]:
         yield "only a run in progress has undo values", not state.undo_values
         return
     yield "the trace has the run in progress", state.runs
-    yield "a paused or suspended rule has no run", not running.paused_until(now)
+    yield "a suspended rule has no run", not running.is_suspended(now)
     stored = () if state.progress is None else state.progress.remaining(running.rule)
     expected = [] if run.clause is None else [step.number for step in run.steps]
     yield "the stored steps are the remaining ones", [step.number for step in stored] == expected

@@ -6,7 +6,8 @@ first. With ``while: leak, do: {main: false}, else: {main: false}``::
     the sensor dries            the rule wishes "off", and its hold stays
     the agent records the wish  the rule lifts the hold, and the wish applies
 
-An ``else`` gives way to an active rule, and to a person who has asked for the held value in the meantime.
+An ``else`` gives way to an active rule, and to a person who has asked for the held value in the meantime. After an
+alarm, the hold itself tells the agent that its value `stays`.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.rules.arbitration.outputs import Outputs
+from kvagents.rules.checking.returns import reads_alarm, stays
 from kvagents.rules.engine.branches import certain_steps
 from kvagents.rules.model.current_run import last_writes
 from kvagents.rules.model.facts import Facts
@@ -40,8 +42,11 @@ class SafetyEnds:
     def announced(self, running: Running, hold: SafetyHold, now: datetime) -> SafetyHold:
         """Return a hold with the values that its device would get from ``else``, if the rule ended now."""
         rule = running.rule
-        device = next(write.device for write in rule.writes if write.command == hold.src)
+        held = next(write for write in rule.writes if write.command == hold.src)
+        device = held.device
         has_claim = any(bid.is_claim and bid.running is not running for bid in self._outputs.bids(device))
+        if stays(rule, held) and (reads_alarm(rule) or not has_claim):
+            return replace(hold, stays=True)
         if has_claim or self._outputs.has_person_agreed(running, device):
             return hold
         then: dict[Path, Any] = {}

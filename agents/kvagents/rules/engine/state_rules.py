@@ -79,6 +79,8 @@ class StateRules:
         ends_at = self._end_of_delay(running, wanted, now)
         if now < ends_at:
             running.wake_at(ends_at)
+        elif not wanted and running.paused_until(now) and any(step.acts for step in lapses.steps_held_over(running)):
+            self._lapse(running, now)  # its messages and doors wait for the end of the pause
         elif self._guard.may_run(running, now):
             late_by = delays.end(running, CONDITION, ends_at, now)
             why = running.status.cause if wanted else running.status.reason
@@ -210,10 +212,13 @@ class StateRules:
         elif QUESTION in running.run.given and not state.undo_values and not self._has_set(running, given_up):
             running.wake_at(now + LAPSE_RECHECK)  # ending would only take the question away
         elif self._guard.may_run(running, now):
-            running.activation.lapse()
-            footprints.note_undoing(running, self._outputs, now)
-            self._outputs.end(running, given_up)
-            self.set_active(running, False, running.status.reason, now, lapses.steps_at_loss(running))
+            self._lapse(running, now)
+
+    def _lapse(self, running: Running, now: datetime) -> None:
+        running.activation.lapse()
+        footprints.note_undoing(running, self._outputs, now)
+        self._outputs.end(running, self._given_up(running.rule))
+        self.set_active(running, False, running.status.reason, now, lapses.steps_at_loss(running))
 
     def _has_set(self, running: Running, devices: set[Path]) -> bool:
         return any(write.device in devices and write.path in running.state.wants for write in running.rule.writes)

@@ -51,16 +51,17 @@ class Steps:
     def take(self, now: datetime) -> list[Act]:
         """Return the actions collected since the last call."""
         self._outputs.settle(now)
-        acts = list(self._acts.values())
+        acts = dict(self._acts)
         self._acts.clear()
-        for act in acts:
+        for running, act in acts.items():
             rule = act.rule
             is_sole_writer = all(len(self._outputs.writers(device)) == 1 for device in rule.devices)
             are_wishes = rule.author not in act.authors.values()
             is_repeatable = rule.is_idempotent and not rule.moves_doors
             act.may_precede_state = is_repeatable and is_sole_writer and are_wishes
             self._facts.own_writes.share(rule, act.writes, now)
-        return acts
+            footprints.with_rest_marks(running, act)
+        return list(acts.values())
 
     def start(
         self,

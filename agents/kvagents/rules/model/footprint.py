@@ -14,11 +14,13 @@ from typing import Any, Final, NamedTuple, Self
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.checking.meaning import value_text
+from kvagents.rules.checking.returns import needs_owner
 from kvagents.rules.model.stored import Correction, as_time
 from kvagents.rules.parsing.rule import Rule, Write
 from kvnode.core.path import Path
 
-_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_override", "dropped": "is_dropped"}
+_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_override", "dropped": "is_dropped", "runs": "needs_owner"}
+_HOLD: Final = "hold "
 
 
 class Undone(NamedTuple):
@@ -48,11 +50,19 @@ class Setting:
     """The value to set again if the run goes on."""
     is_dropped: bool = False
     """True once the rule has given the output up, until the output has got its end."""
+    needs_owner: bool = False
+    """True for a safety hold that runs a device, and so must not outlast its rule."""
 
     @classmethod
     def of(cls, rule: Rule, write: Write, value: Any, time: datetime) -> Self:
         """Record an action that has been carried out."""
-        return cls(write.command, write.device, value, time, source_of(rule, write))
+        runs = rule.is_safety and needs_owner(rule, write, value)
+        return cls(write.command, write.device, value, time, source_of(rule, write), needs_owner=runs)
+
+    @property
+    def protects(self) -> bool:
+        """True for a safety rule's value that no edit may take back."""
+        return self.source.startswith(_HOLD) and not self.needs_owner
 
     def entry(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
@@ -89,7 +99,7 @@ class Setting:
 def source_of(rule: Rule, write: Write) -> str:
     """Return a text that changes if an edit gives an action another value, or turns the action into a safety hold."""
     text = value_text(rule, write)
-    return f"hold {text}" if rule.as_written.is_safety else text
+    return _HOLD + text if rule.as_written.is_safety else text
 
 
 def is_level(rule: Rule, write: Write) -> bool:

@@ -15,7 +15,7 @@ from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.rule import Rule
 from kvnode.core.path import Path
 
-_BY_PATH: Final = ("wants", "finish", "earlier", "heard", "owed", "footprint", "seen_at", "past")
+_BY_PATH: Final = ("wants", "finish", "earlier", "heard", "owed", "footprint", "endings", "seen_at", "past")
 _BY_CONDITION: Final = ("edges", "undecided", "unseen")
 _OF_RUNS: Final = ("wrote", "sent", "held")
 
@@ -46,8 +46,9 @@ class Renamed(NamedTuple):
             entry["shut"] = [self._text(door) for door in entry["shut"]]
         if "runs" in entry:
             entry["runs"] = [self._with_keys(run, _OF_RUNS) for run in entry["runs"]]
-        for output, setting in entry.get("footprint", {}).items():
-            entry["footprint"][output] = setting | {name: self._text(setting[name]) for name in ("command", "device")}
+        for settings in (entry.get("footprint", {}), entry.get("endings", {})):
+            for output, setting in settings.items():
+                settings[output] = setting | {name: self._text(setting[name]) for name in ("command", "device")}
         return entry
 
     def _with_keys(self, entry: Mapping[str, Any], names: tuple[str, ...]) -> dict[str, Any]:

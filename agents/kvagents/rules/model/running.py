@@ -27,6 +27,7 @@ from kvnode.model.sources import Quality
 
 ON_TIME_S: Final = 5.0
 """A timer that fires within this time is not late."""
+PAUSED: Final = "it is paused"
 UNSURE_FOR: Final = timedelta(minutes=1)
 
 
@@ -157,7 +158,7 @@ class Running:
         """Skip an evaluation. The rule still wakes at each time of ``at``, which would otherwise count as missed."""
         self.sleep_until(min(until, self.marks.next_time(now) or until))
         self.was_paused = True
-        self.status.note(reason="it is paused")
+        self.status.note(reason=PAUSED)
         self.marks.handle_times(now)
         self.marks.forget_slots()
 
@@ -222,6 +223,10 @@ class Running:
             return None
         ends = (self.rule.paused_until, self.state.suspended_until)
         return max((time for time in ends if time is not None and time > now), default=None)
+
+    def is_suspended(self, now: datetime) -> bool:
+        """Return True during the suspension after a loop."""
+        return self.state.suspended_until is not None and self.state.suspended_until > now
 
     def overrides(self, path: Path) -> bool:
         """Return True if the rule has yet to restore an output."""

@@ -380,12 +380,14 @@ class State:
         default_factory=dict, metadata=stored("footprint", _SETTINGS, _times_of_each)
     )
     """``footprints``: the outputs that the rule answers for. Invariant: none is still `dropped` after a step."""
+    endings: dict[Path, Setting] = field(default_factory=dict, metadata=stored("endings", _SETTINGS, _times_of_each))
+    """``footprints``: what else the rule sets if it is taken out now. These take precedence over the footprint."""
     fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None))
     """``carrying``: the fingerprint of the text that this state belongs to."""
     repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition))
     """``repeats``: the next repetition of ``do``. Invariant: a state rule repeats only while active."""
     suspended_until: datetime | None = field(default=None, metadata=stored("stopped", TIME, _end_of_suspension))
-    """``loop_guard``: the end of a suspension after a loop. Invariant: a paused or suspended rule has no run."""
+    """``loop_guard``: the end of a suspension after a loop. Invariant: a suspended rule has no run."""
     edges: dict[str, bool | datetime] = field(default_factory=dict, metadata=stored("edges", MAP, _ends_of_for))
     """``edges``: the mark of each condition in ``when``."""
     undecided_since: dict[str, datetime] = field(

@@ -10,7 +10,6 @@ import msgspec
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
 from kvagents.framework.tree.reads import entries_below
 from kvagents.rules.checking.checks import problems_of, read_plan
-from kvagents.rules.checking.returns import returning_after_alarm
 from kvagents.rules.page.reading import read_form
 from kvagents.rules.page.shapes import Form
 from kvagents.rules.page.writing import edited
@@ -114,7 +113,6 @@ async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         "entry": entry,
         "warnings": [problem.message for problem in problems],
         "rivals": rivals(rule, plan.bindings),
-        "returns": {str(write.path): write.value for write in returning_after_alarm(rule) if write.is_constant},
     }
 
 

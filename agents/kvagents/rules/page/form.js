@@ -203,21 +203,6 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
     return [also, order, ...(is_guess ? [t("If that is wrong, let one rule outrank the others.")] : [])].join(" ");
   }
 
-  /** Give a safety rule the `else` that leaves its devices at the held values. */
-  const keepSafe = () =>
-    busy(async () => {
-      const { entry: rule, returns } = await check({ mustBeRead: true });
-      entry = { ...rule, else: "else" in rule ? [returns, ...[rule.else].flat()] : returns };
-      await show(view.sort === "text");
-    });
-
-  function proposal() {
-    const names = Object.keys(checked.returns).map(nameOf);
-    if (!names.length) return nothing;
-    return html`<p class="notice">${t("When the alarm ends, these return to their earlier state, although the danger may remain: {names}.", { names: list(names) })}
-      <button type="button" ?disabled=${isBusy} @click=${keepSafe}>${t("Do not return")}</button></p>`;
-  }
-
   function verdict() {
     const isSound = checked && !checked.problem;
     const line = (one) => html`<li><time class="quiet">${values.when(values.plain(one.time))}</time><span>${nameOf(one.path)}: ${values.spoken(one.value, values.about(one.path))}</span></li>`;
@@ -225,7 +210,7 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
       ${trial.not_recorded.length ? html`<p class="notice">${t("Nothing was recorded for {names}.", { names: trial.not_recorded.map(nameOf).join(", ") })}</p>` : nothing}
       <ol class="logbook">${trial.changes.slice(-LISTED).map(line)}</ol>`;
     const findings = () => html`<p class="sentence">${sentences(checked.entry).text}</p>
-      ${checked.rivals.map((one) => html`<p class=${one.is_guess ? "notice" : ""}>${rivalry(one)}</p>`)} ${checked.warnings.map((text) => html`<p class="notice">${text}</p>`)} ${proposal()}`;
+      ${checked.rivals.map((one) => html`<p class=${one.is_guess ? "notice" : ""}>${rivalry(one)}</p>`)} ${checked.warnings.map((text) => html`<p class="notice">${text}</p>`)}`;
     const doubt = checked?.problem && !checked.is_unfinished && !wrong && !checked.needs_place ? html`<p class="notice">${checked.problem}</p>` : nothing;
     return html`<div class="replay" role="status">${isSound ? findings() : doubt}${trial ? past() : nothing}</div>`;
   }

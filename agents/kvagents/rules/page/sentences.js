@@ -28,6 +28,7 @@ const BLINDS = /^blind in (.+)$/;
 const STEP = /^(?:min|max)\(([\w.]+) ([-+]) ([\d.]+), [\d.]+\)$/;
 const EVERY_ONE = { s: "every second", min: "every minute", h: "every hour" };
 const ANYONE = /^any home\.people\.\+$/;
+const ALARMS = ["leak", "smoke", "problem"];
 const FADE = ".fade";
 const CALLS = "home.hass.call.";
 const isSelection = (/** @type {string} */ name) => /^\w+ in |[+#]$/.test(name);
@@ -288,7 +289,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     return text.charAt(0).toUpperCase() + text.slice(1);
   };
 
-  /** The devices that a safety rule's `else` does not mention. A door stays where it is, and a lock stays locked. */
+  /** The devices that a safety rule's `else` does not mention. Doors, locks and shut valves stay, and all do after an alarm. */
   function afterHold() {
     const steps = (/** @type {any} */ given) => [given ?? []].flat().filter((step) => step?.constructor === Object);
     const settings = (/** @type {any} */ given) => steps(given).flatMap(Object.entries).filter(([name]) => name !== "event");
@@ -297,9 +298,11 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     const ended = new Set(settings(rule.else).flatMap(([name, value]) => (name === "restore" ? listed(value) : [name])).map(deviceOf));
     const held = settings(rule.do).filter(([name]) => !ended.has(deviceOf(name)) && isHoldable(name));
     const stays = ([name, value]) => (pointOf(name)?.kind === "lock" ? value === true : values.about(pathOf(name) ?? "").letsIn || pointOf(name)?.type === "door");
+    const readsAlarm = [...inputs].some((path) => ALARMS.includes(pointAt(path)?.kind ?? path.split(".").at(-1)));
     return held.map(([name, value]) => {
+      const isKept = readsAlarm || (pointOf(name)?.type === "valve" && !value) || stays([name, value]);
       const gaps = { name: isSelection(name) ? everyOne(name) : called(name) };
-      return stays([name, value]) ? t("When that ends: leave {name} unchanged.", gaps) : t("When that ends: return {name} to what was last asked for.", gaps);
+      return isKept ? t("When that ends: leave {name} unchanged.", gaps) : t("When that ends: return {name} to what was last asked for.", gaps);
     });
   }
 

@@ -322,7 +322,9 @@ class Actions:
             raise AttributeProblem(self._key, error.message) from None
         is_action = point.source is not None and point.source.accepts == ACTION
         device, profile = self._names.catalogue.place(point)
-        return Write(point.path, command, value, device, profile, is_action, Domain.for_writing(point))
+        is_valve = self._names.catalogue.is_valve(point.path)
+        domain = Domain.for_writing(point)
+        return Write(point.path, command, value, device, profile, is_action, domain, is_valve=is_valve)
 
 
 def _shuts(point: Point, value: Any) -> bool:

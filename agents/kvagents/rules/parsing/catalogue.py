@@ -137,6 +137,11 @@ class Catalogue:
         is_way_in = opens_a_way(owner, point.path)
         return device, Profile(name, point.kind_name, opens_a_way=is_way_in, is_opener=is_opener(owner, point.path))
 
+    def is_valve(self, path: Path) -> bool:
+        """Return True for a part of a valve."""
+        device = self._finder.owner(path)
+        return device is not None and device.type.name == "valve"
+
     def lamp(self, level: Path) -> Lamp:
         """Return the lamp that has this brightness."""
         device = self._finder.owner(level)

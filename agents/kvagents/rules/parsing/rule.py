@@ -103,6 +103,7 @@ class Write:
     """True for a command that is not a state, such as a press. It cannot be undone."""
     domain: Domain = ANYTHING
     dimming: Dimming | None = None
+    is_valve: bool = False
 
     def needs_cause(self, value: Any) -> bool:
         """Return True for a value that must not follow later: one that moves a door, or a press."""
@@ -112,6 +113,17 @@ class Write:
     def closes(self, value: Any) -> bool:
         """Return True if this value closes a door."""
         return self.profile.is_door and not self.is_action and value == 0
+
+    def switches_on(self, value: Any) -> bool:
+        """Return True if this value makes a device run. Locking a door does not."""
+        if self.is_action or self.profile.has_door:
+            return False
+        is_opening = self.profile.kind == "percent" and self.profile.name == MAIN and bool(value)
+        return is_opening or self.profile.power(value) is True
+
+    def switches_off(self, value: Any) -> bool:
+        """Return True if this value stops a device. Lowering a blind does not."""
+        return not self.is_action and not self.profile.has_door and self.profile.kind != "cover" and value in (0, "off")
 
     @property
     def is_constant(self) -> bool:
@@ -404,6 +416,11 @@ class Rule:
         return tuple(act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Write))
 
     @cached_property
+    def else_writes(self) -> tuple[Write, ...]:
+        """The writes in ``else``."""
+        return tuple(act for step in self.otherwise for act in step.acts if isinstance(act, Write))
+
+    @cached_property
     def devices(self) -> Mapping[Path, tuple[Write, ...]]:
         """The devices that it sets, each with one write for every part."""
         parts: dict[Path, dict[Path, Write]] = {}
@@ -479,6 +496,23 @@ class Rule:
         if self.is_state:
             return frozenset(self.inputs[name] for name in used if name in self.inputs)
         return frozenset([*self.when.values(), *self.edge_inputs])
+
+    @cached_property
+    def sensed_kinds(self) -> frozenset[str]:
+        """The kinds of its triggers. The name of a value stands in for a kind that nobody has declared."""
+        kinds = set()
+        for source in self.triggers:
+            kind = (source.domain if isinstance(source, Aggregate) else self.domains.get(source, ANYTHING)).kind
+            kinds.add(kind.name if kind is not None else str(source).rpartition(".")[2].partition(" ")[0])
+        return frozenset(kinds)
+
+    @cached_property
+    def idle_outputs(self) -> frozenset[Path]:
+        """The outputs that a thermostat runs while inactive, as with ``while: temp > 21, do: {heater: false}``."""
+        if self.is_safety or self.sensed_kinds.isdisjoint(("temperature", "humidity")):
+            return frozenset()
+        stopped = {act.path for step in self.do for act in step.acts if act.value is False}
+        return frozenset(write.path for write in self.else_writes if write.switches_on(write.value)) & stopped
 
     @cached_property
     def edge_inputs(self) -> tuple[Path | Aggregate, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from itertools import chain
 from typing import Any, Final
 
@@ -32,6 +33,8 @@ class Safety:
         """By holder."""
         self._written: Final[dict[Path, tuple[Any, float]]] = {}
         self._ignored_since: Final[dict[Path, float]] = {}
+        self._told_to_stay: Final[dict[Path, float]] = {}
+        """When each hold that an edit has taken from its rule was marked."""
         self._renamed: Final[set[Path]] = set()
         """The holds at paths that ``kv rename`` has left."""
 
@@ -42,7 +45,7 @@ class Safety:
     @property
     def awaits_drivers(self) -> bool:
         """True while such a hold is kept."""
-        return bool(self._renamed)
+        return bool(self._renamed or self._told_to_stay)
 
     def take(self, path: Path, value: Any) -> None:
         """Note an entry below ``@.holds``."""
@@ -52,6 +55,7 @@ class Safety:
         else:
             self._present.get(str(path[-1]), {}).pop(path, None)
             self._renamed.discard(path)
+            self._told_to_stay.pop(path, None)
 
     def writes(self, members: Iterable[Member]) -> dict[Path, dict[Path, Any]]:
         """Return the writes that bring the holds up to date, by rule."""
@@ -84,6 +88,8 @@ class Safety:
             awaits_else = self._engine.must_outlast_rule(rule.path, present[path], wall)
             if awaits_driver or (awaits_else and member.pending.refusal is None):
                 del writes[path]
+            elif path not in self._renamed and self._must_learn_to_stay(present[path], rule):
+                writes[path] = replace(present[path], then={}, stays=True).entry()
         for wanted in self._engine.holds(rule.path):
             hold = self._engine.announced(rule.path, wanted, wall)
             if owners[hold.path] is rule and not self._is_placed(hold, rule, owners):
@@ -97,13 +103,21 @@ class Safety:
                 self._written[path] = value, now
         return writes
 
+    def _must_learn_to_stay(self, hold: SafetyHold, rule: Rule) -> bool:
+        """Return True while an agent would undo a hold that an edit has dropped. One of 1.0.0 never learns."""
+        is_dropped = all(write.command != hold.src for write in rule.writes)
+        if not is_dropped or hold.value is True or not self._engine.would_undo(hold):
+            return False
+        now = anyio.current_time()
+        return now < self._told_to_stay.setdefault(hold.path, now) + AGAIN_S
+
     def _is_placed(self, hold: SafetyHold, rule: Rule, wanted: Iterable[Path]) -> bool:
         """Return True if the tree has a hold. An edited rank waits for a rival, since a new hold moves a door again."""
         present = self._present.get(hold.holder, {}).get(hold.path)
         if present is None or present.value != hold.value:
             return False
         if present.rank == hold.rank:
-            return present.then == hold.then
+            return (present.then, present.stays) == (hold.then, hold.stays)
         device = next(write.device for write in rule.writes if write.command == hold.src)
         others = [path for path in chain(wanted, *self._present.values()) if path[-1] != hold.holder]
         return not any(path.is_below(HOLDS / device) or path.is_below(HOLDS / hold.src) for path in others)

@@ -1,4 +1,4 @@
-"""Passes the states of rules from one configuration to the next, and clears away those of deleted rules.
+"""Passes the states of rules from one configuration to the next, and ends the rules that no longer run.
 
 It lasts for as long as the agent is active, even if no rule runs. Before the framework restarts the edited rules,
 :meth:`Succession.prepare` works out which entry takes over each state. A rule that leaves can then ask for its
@@ -8,8 +8,7 @@ successor, and that one gets the state from here, since the tree may not have it
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -19,23 +18,22 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework import AWAY, Config, Link, Plan, Problem, values_below
 from kvagents.framework.running.edits import is_still, stays_text
-from kvagents.framework.tree.reads import reading_at
 from kvagents.rules.arbitration import bids
-from kvagents.rules.engine.left_on import StoredStates, by_rule, left_on, next_paths
+from kvagents.rules.engine.endings import StoredStates, by_rule, ends_of, left_on, next_paths
 from kvagents.rules.engine.meetings import question_of
 from kvagents.rules.model import activation
 from kvagents.rules.model.renames import Renamed, notes_in, notes_of
 from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.rule import Rule, author_of
+from kvagents.rules.runtime.retirement import holds_of, lift, retire
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
 from kvnode.model.holds import HOLDS
-from kvnode.model.outcomes import unmarked
 
 log = logging.getLogger(__name__)
 
 FORGET_S: Final = 2.0
-"""A rule's state is deleted this long after its entry, so that a rename may take two writes."""
+"""A rule is ended this long after its entry has gone, so that a rename may take two writes."""
 RETRY_S: Final = 1.0
 PAIRED_AT_ONCE: Final = 100
 """More rules are compared in a worker thread. On a small host, a blocked event loop would count as a hang."""
@@ -46,8 +44,8 @@ class RunningRules(NamedTuple):
 
     states: Callable[[], dict[Path, dict[str, Any]]] = dict
     """Returns the stored form of the state of each rule that runs."""
-    forget: Callable[[Iterable[State]], object] = list
-    """Takes the last states of rules that are gone."""
+    forget: Callable[[Iterable[State]], set[Path]] = lambda _: set()
+    """Takes the last states of rules that are gone, and returns the outputs that other rules take over."""
     on_plan: Callable[[], object] = list
 
 
@@ -104,8 +102,6 @@ class Succession:
         for path, values in left_on(stored, paths, rules).items():
             if path in idle and path in paths:
                 self._notes[paths[path]] = await self._note(values)
-        for path in idle - self.running.states().keys():
-            await self._undo_run(path, stored[path])
         # Nothing waits from here until the rules that must leave have been cancelled.
         self._moves = {old: new for old, new in paths.items() if old != new}
         running = self.running.states()
@@ -141,17 +137,6 @@ class Succession:
         if not notes or problem.is_warning:
             return problem
         return replace(problem, message=f"{problem.message}; until that is corrected, {', and '.join(notes)}")
-
-    async def _undo_run(self, path: Path, entry: Mapping[str, Any]) -> None:
-        """Undo the run of a rule that could not do so itself, as after a crash. Later commands stay."""
-        state = State.from_value(entry) or State()
-        for setting in state.footprint.values():
-            if setting.command not in state.undo_values or setting.end is None:
-                continue
-            with suppress(KvError):
-                command = await reading_at(self.link.kv, setting.command)
-                if command is not None and unmarked(command.author) in (author_of(path), *state.former_authors):
-                    self.link.tell(setting.command, setting.end)
 
     # -- rules that leave and join ---------------------------------------------------------------------------------
 
@@ -207,31 +192,51 @@ class Succession:
     # -- rules that are gone ---------------------------------------------------------------------------------------
 
     async def _clear_later(self, scope: anyio.CancelScope) -> None:
-        """Delete the states of deleted rules, and let other rules have the outputs of all that have stopped."""
-        with scope, suppress(KvError):
+        """End the rules that no longer run, once they have had their time to come back under another name."""
+        with scope:
             await anyio.sleep(FORGET_S)
-            holds = await values_below(self.link.kv, HOLDS)
-            stored = self._with_newer(await self._read_states())
-            self._finish_renames(stored)
-            states = {path: State.from_value(entry) or State() for path, entry in stored.items()}
-            deleted = [(path, states.pop(path)) for path in stored if path not in self._config]
-            for path, _ in deleted:
-                self.link.tell(state_of(path), ABSENT)
-            deleted += self._displaced
-            self._displaced.clear()
-            self._withdraw(deleted, states, holds)
-            gone = [state for _, state in deleted]
-            for path in self._in_transit.keys() - self._rules.keys():
-                if self._in_transit.pop(path) is not None and path in states:
-                    gone.append(states[path])
-            self.running.forget(gone)
+            while True:
+                try:
+                    return await self._clear()
+                except AWAY:
+                    await anyio.sleep(RETRY_S)
+                except KvError as error:
+                    return log.warning("cannot end the rules that no longer run: %s", error)
 
-    def _withdraw(
-        self, deleted: list[tuple[Path, State]], remaining: Mapping[Path, State], holds: Collection[Path]
+    async def _clear(self) -> None:
+        """Give their outputs to other rules or set them back, and delete all that deleted rules have left."""
+        holds = await values_below(self.link.kv, HOLDS)
+        stored = self._with_newer(await self._read_states())
+        self._finish_renames(stored)
+        stored = self._with_newer(stored)
+        states = {path: State.from_value(entry) or State() for path, entry in stored.items()}
+        idle = [(path, state) for path, state in states.items() if path not in self._rules]
+        gone = [(path, state) for path, state in idle if path not in self._config] + self._displaced
+        just_left = [state for path, state in idle if path in self._in_transit or ends_of(state)]
+        inherited = self.running.forget([*just_left, *(state for _, state in gone)]) or set()
+        in_use = {state.holder or author_of(path) for path, state in states.items() if path in self._rules}
+        for path, state in (*idle, *self._displaced):
+            before = state.value()
+            own_holds = holds_of({state.holder or author_of(path)} - in_use, holds)
+            await retire(self.link.kv, path, state, own_holds, inherited)
+            if state is states.get(path) and state.value() != before:
+                others = {key: field for key, field in stored[path].items() if key not in before}
+                self._store(path, {**others, **state.value(), "by": self.session})
+        await self._withdraw(gone, {path: state for path, state in states.items() if path in self._config}, holds)
+        for path in states.keys() - set(self._config):
+            self._store(path, None)
+        self._displaced.clear()
+        for path in self._in_transit.keys() - self._rules.keys():
+            del self._in_transit[path]
+
+    async def _withdraw(
+        self, deleted: list[tuple[Path, State]], remaining: Mapping[Path, State], holds: Mapping[Path, Any]
     ) -> None:
         """Delete the holds and questions of deleted rules, unless another rule has taken them over."""
+        questions = {question_of(state) for _, state in deleted} - set(map(question_of, remaining.values()))
+        for question in filter(None, questions):
+            self.link.tell(question, ABSENT)
         holders = {state.holder or author_of(path) for path, state in deleted}
         holders -= {state.holder or author_of(path) for path, state in remaining.items()}
-        questions = {question_of(state) for _, state in deleted} - set(map(question_of, remaining.values()))
-        for path in (*(hold for hold in holds if hold[-1] in holders), *filter(None, questions)):
-            self.link.tell(path, ABSENT)
+        outputs = [output for _, state in deleted for output in state.footprint]
+        await lift(self.link.kv, holds_of(holders, holds), outputs)

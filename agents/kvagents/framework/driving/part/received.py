@@ -18,6 +18,8 @@ class Received:
     outdated: str | None = None
     """The ID of a wish that must not be carried out any more."""
     hold: SafetyHold | None = None
+    staying: SafetyHold | None = None
+    """The safety hold, if its value stays when it ends. After a start, this is the one that the record names."""
     knows_holds: bool = False
     """True once the tree has said whether there is a safety hold."""
 
@@ -48,7 +50,8 @@ class Received:
     def take_hold(self, hold: SafetyHold | None) -> bool:
         """Take the safety hold, or None. Return True for a change."""
         self.knows_holds = True
-        if hold == self.hold and (hold and hold.then) == (self.hold and self.hold.then):
+        self.staying = hold if hold is not None and hold.stays else None
+        if hold == self.hold and (hold and hold.entry()) == (self.hold and self.hold.entry()):
             return False
         self.hold = hold
         return True

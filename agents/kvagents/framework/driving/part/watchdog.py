@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from typing import Any
 
 from kvagents.framework.driving.commands import Command
 
@@ -22,6 +23,14 @@ class Watchdog:
     """Invariant: finite only for an output with ``renew_within``."""
     unrenewed_by: float = math.inf
     """The deadline from before the last command, which applies if that command fails."""
+    rest: Any = None
+    """The rest value that the last lease has named, until the device has got that or another value."""
+    rest_due: float = math.inf
+    """The time at which that lease runs out."""
+    guard: Command | None = None
+    """The lease of a controller's guard, which no person or rule may replace."""
+    guard_ends: float = math.inf
+    """Invariant: finite exactly while there is a `guard`."""
 
     @property
     def is_leased(self) -> bool:
@@ -61,6 +70,16 @@ class Watchdog:
         """Demand a command by the `deadline`, because the wish or hand hold has ended."""
         self.renew_by = deadline
         self.unrenewed_by = math.inf
+
+    def await_rest(self, value: Any, due: float = math.inf) -> None:
+        """Set the value that the device gets unless a command comes in time. None is for no value."""
+        self.rest = value
+        self.rest_due = due
+
+    def set_guard(self, lease: Command | None, now: float) -> None:
+        """Put a guard's lease in force for its length, or end the guard."""
+        self.guard = lease
+        self.guard_ends = math.inf if lease is None else now + (lease.lease_s or 0.0)
 
     def stop_timer(self) -> None:
         """Stop waiting for a renewal."""

@@ -52,7 +52,7 @@ def test_commands_come_after_the_holds_and_a_deleted_lease_has_ended():
             Command(5, T0, "a:1", "eva [hold 60]", Mark(Intent.HOLD, hold_s=60), False, user="eva@house"),
         ),
         call(DeviceMachine.commanded, Command(*leased, is_over=False, user="eva@house")),
-        call(DeviceMachine.commanded, Command(*leased, is_over=True, user="eva@house")),
+        call(DeviceMachine.commanded, Command(*leased, is_over=True, user="eva@house", is_withdrawn=True)),
         call(DeviceMachine.caught_up),
     ]
 

@@ -9,6 +9,7 @@ from kvagents.framework.driving.part.presence import FirstReading, Reach
 from kvagents.framework.driving.part.travel import Travel
 from kvagents.framework.driving.parts import Phase
 from kvagents.framework.driving.target import Cause, Target
+from kvnode.model.causes import Reason
 from kvnode.model.holds import SafetyHold
 from tests.unit.kvagents.framework.driving.states import BLIND, MOVE, STOP, delivery_of, device_of
 
@@ -41,7 +42,10 @@ FAULTS = [
     ("no target is due after an event", {"blind.slots.request": Target(1, Cause.WISH)}),
     ("the record is saved after each event", {"blind.records.current": Record(dot="1")}),
     ("only a locked part has a safety target", {"blind.slots.safety": target(Cause.SAFETY)}),
-    ("only an output with fail_safe falls back", {"blind.slots.fail_safe": target(Cause.FAIL_SAFE)}),
+    (
+        "only an output with fail_safe falls back without a node",
+        {"blind.slots.fail_safe": Target(1, Cause.FAIL_SAFE, is_due=False, reason=Reason.NODE_LOST)},
+    ),
     ("a hand hold is requested only while it lasts", {"blind.slots.request": target(Cause.HAND_HOLD)}),
     ("the delivery that is being written is in the phase WRITING", {"blind.writing": WISH}),
     ("a delivery is for the part's target", {"blind.delivery": WISH}),

@@ -43,7 +43,7 @@ def test_each_broken_invariant_of_a_run_is_named():
         ("the next step has a time exactly if steps remain", sound, lambda run: setattr(run, "step_at", None)),
         ("only a run in progress has a question", sound, lambda run: (run.ask(X), run.cancel())),
         ("the trace has the run in progress", replace(sound, runs=[]), None),
-        ("a paused or suspended rule has no run", replace(sound, suspended_until=NOON + MINUTE), None),
+        ("a suspended rule has no run", replace(sound, suspended_until=NOON + MINUTE), None),
         ("the stored steps are the remaining ones", replace(sound, progress=None), None),
     ]:
         running = running_of(RULE, replace(state))

@@ -1,9 +1,11 @@
 """Which outputs a new configuration leaves without an owner."""
 
+from dataclasses import replace
+
 import pytest
 
 from kvagents.framework import Config
-from kvagents.rules.engine.left_on import by_rule, left_on, next_paths
+from kvagents.rules.engine.endings import by_rule, left_on, next_paths
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.footprint import Setting
 from kvagents.rules.model.state import State, Want
@@ -14,26 +16,27 @@ from tests.unit.kvagents.rules.bench import IT, NOON, ROOT, home, rule_of
 X, SET = home("x"), home("x.set")
 
 
-def state(value=True, command=SET, want=None, undo_values=None, **fields):
-    setting = Setting(command, X, value, NOON, "", **fields)
+def state(value=True, command=SET, want=None, undo_values=None, source="", **fields):
+    setting = Setting(command, X, value, NOON, source, **fields)
     wants = {X: Want(value, NOON, **want)} if want else {}
-    return State(footprint={X: setting}, wants=wants, undo_values=undo_values or {}, fingerprint=Fingerprint("1"))
+    undo_values = undo_values or {}
+    return State(True, footprint={X: setting}, wants=wants, undo_values=undo_values, fingerprint=Fingerprint("1"))
 
 
 @pytest.mark.parametrize(
     ("stored", "after"),
     [
-        (state(), "deleted disabled edited"),
+        (state(), "deleted disabled edited tried"),
         (state(21), ""),
-        (state(21, is_temporary=True), "deleted disabled edited"),
-        (state(is_temporary=True, end=False), "deleted disabled"),
+        (state(21, is_temporary=True), "deleted disabled edited tried"),
+        (state(is_temporary=True, end=False), "tried"),
         (state(is_temporary=True, end=False, undo_values={SET: False}), ""),
         (state(False, is_temporary=True, end=False), ""),
-        (state(False, want={"is_hold": True}), "disabled"),
-        (state(command=X, want={"is_hold": True}), "deleted disabled edited"),
+        (state(False, source="hold false"), "deleted disabled edited tried"),
+        (state(source="hold true", needs_owner=True), ""),
         (state(want={"is_withheld": True}), ""),
         (state(command=TRIED / "x"), ""),
-        (State(active=True, wants={X: Want(5, NOON), SET: Want(0, NOON)}), "deleted disabled"),
+        (State(active=True, wants={X: Want(5, NOON), SET: Want(0, NOON)}), "deleted disabled tried"),
         (State(wants={X: Want(5, NOON)}), ""),
     ],
 )
@@ -43,6 +46,7 @@ def test_an_output_is_left_on_if_nothing_will_set_it_back(stored, after):
         "deleted": ({}, {}),
         "disabled": ({IT: IT}, {}),
         "edited": ({IT: IT}, {IT: rule_of({"while": "a", "do": {"y": 1}})}),
+        "tried": ({IT: IT}, {IT: replace(rule_of({"while": "a", "do": {"x": 1}}), is_on_trial=True)}),
         "kept": ({IT: IT}, {IT: rule_of({"while": "a", "do": {"x": 1}})}),
     }
     for fate, (paths, rules) in fates.items():

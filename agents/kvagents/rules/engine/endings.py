@@ -1,4 +1,4 @@
-"""Works out what becomes of the rules' states under a new configuration, and what that leaves without an owner. Pure.
+"""Works out which rules go on under a new configuration, and how the others end. Pure.
 
 The running agent and all that warn of an edit beforehand ask here, so they agree.
 """
@@ -6,10 +6,12 @@ The running agent and all that warn of an edit beforehand ask here, so they agre
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from kvagents.framework import Config
 from kvagents.rules.model.fingerprint import Fingerprint, successors
+from kvagents.rules.model.footprint import Setting
 from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.language import is_rule
 from kvagents.rules.parsing.rule import Rule
@@ -44,6 +46,18 @@ def _fingerprint_in(entry: Mapping[str, Any]) -> Fingerprint:
     return Fingerprint.of_commands(entry.get("sets", ()))
 
 
+def ends_of(state: State) -> dict[Path, Setting]:
+    """Return the outputs that a rule must still set if it is deleted, disabled or broken, each with its `end`."""
+    ends = {}
+    for path, setting in (state.footprint | state.endings).items():
+        if setting.end is None or setting.protects or setting.command.is_below(TRIED):
+            continue
+        end = state.restore_values.get(path) if setting.is_override else setting.end
+        if end is not None and end != setting.value:
+            ends[path] = replace(setting, end=end)
+    return ends
+
+
 def left_on(
     stored: StoredStates, paths: Mapping[Path, Path], rules: Mapping[Path, Rule]
 ) -> dict[Path, dict[Path, Any]]:
@@ -59,7 +73,7 @@ def left_on(
             owned |= _still_owned(state, heirs[path])
     result = {}
     for path, state in states.items():
-        values = _unfinished(state, goes_on=path in heirs, is_deleted=path not in paths)
+        values = _unfinished(state, goes_on=path in heirs, is_on_trial=paths.get(path) in rules and path not in heirs)
         if unowned := {output: value for output, value in values if output not in owned}:
             result[path] = unowned
     return result
@@ -69,19 +83,17 @@ def _still_owned(state: State, rule: Rule) -> set[Path]:
     return state.footprint.keys() & {write.path for write in rule.writes}
 
 
-def _unfinished(state: State, *, goes_on: bool, is_deleted: bool) -> Iterable[tuple[Path, Any]]:
-    """Yield what a rule has switched on or would have set back, unless its end takes care of that."""
+def _unfinished(state: State, *, goes_on: bool, is_on_trial: bool) -> Iterable[tuple[Path, Any]]:
+    """Yield what no end sets back: a door, a protected device, and what the rule would never have switched off.
+
+    A trial only undoes a run, and leaves the rest to the old controller.
+    """
     if state.fingerprint is None and state.active and not goes_on:  # of release 0.7
         yield from ((path, want.value) for path, want in state.wants.items() if want.value)
     for path, setting in state.footprint.items():
-        want = state.wants.get(path)
-        is_held = want is not None and want.is_hold and setting.command != path
-        is_on_trial = setting.command.is_below(TRIED)
-        ends_with_hold = is_held and (is_deleted or goes_on)
-        if is_on_trial or ends_with_hold or state.has_withheld(path):
+        if setting.needs_owner or setting.command.is_below(TRIED) or state.has_withheld(path):
             continue
-        gets_its_end = goes_on or setting.command in state.undo_values or setting.value == setting.end
-        if setting.end is not None and gets_its_end:
-            continue
-        if setting.is_temporary or setting.value is True or is_held:
+        is_ended = not is_on_trial or setting.command in state.undo_values or setting.value == setting.end
+        is_left = (setting.end is None or not is_ended) and (setting.is_temporary or setting.value is True)
+        if is_left or (setting.protects and state.active):
             yield path, setting.value
