@@ -39,6 +39,7 @@ def test_each_remedy_of_plan_and_doctor_has_a_row_or_a_reason() -> None:
     found = remedies()
     unlisted = [remedy for remedy in found if remedy.source != "error" and remedy.text not in LISTED]
     assert not unlisted, "add a row for these, and list them in remedies.txt"
-    assert not LISTED.keys() - {remedy.text for remedy in found}, "these have left the source"
+    gone = LISTED.keys() - {remedy.text for remedy in found}
+    assert not gone, "remove these from remedies.txt"
     followed = {heading.removeprefix("== ") for heading in LISTED.values() if heading.startswith("== ")}
     assert followed.union(LONG) <= {row.name for row in ROWS}
