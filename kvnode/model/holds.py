@@ -125,10 +125,10 @@ def with_rest(author: str, value: Any) -> str:
 
 def named_rest(author: str, src: Path) -> Any:
     """Return the rest value that an author names for a command path, or None."""
-    found = _REST.search(author) if " [rest " in author else None
-    if found is not None:
+    mark = _REST.search(author) if " [rest " in author else None
+    if mark is not None:
         with suppress(ValueError):
-            value = json.loads(found[1])
+            value = json.loads(mark[1])
             return value.get(_key(src)) if isinstance(value, dict) else value
     return None
 

@@ -22,6 +22,12 @@ ENDS = {
     "mistyped": f"change {RULE} {{if: temp <}}",
 }
 HEATING = "while: temp < 20, until: temp > 22, do: {out: true}, else: {out: false}"
+THERMOSTATS = [
+    HEATING,
+    "while: temp > 20, do: {out: false}, else: {out: true}",
+    "when: temp, do: {out: {expr: value < 20}}",
+    "when: temp, do: [{if: temp < 20, then: {out: true}}, {if: temp > 22, then: {out: false}}]",
+]
 each_end = pytest.mark.parametrize("end", ENDS.values(), ids=ENDS)
 
 
@@ -88,7 +94,7 @@ def test_a_sequence_that_goes_switches_off_and_begins_nothing(end):
     )
 
 
-@pytest.mark.parametrize("rule", [HEATING, "while: temp > 20, do: {out: false}, else: {out: true}"])
+@pytest.mark.parametrize("rule", THERMOSTATS)
 @pytest.mark.parametrize(("key", "bad", "good"), [("enabled", "false", "true"), ("if", "temp <", "temp < 99")])
 def test_a_thermostat_that_comes_back_heats_again(rule, key, bad, good):
     live(
@@ -103,6 +109,20 @@ def test_a_thermostat_that_comes_back_heats_again(rule, key, bad, good):
         turn home.temp 30
         within 9 s expect real home.out = false
         """,
+    )
+
+
+@pytest.mark.parametrize(("edit", "seconds"), [(ENDS["deleted"], 9), (PAUSE, 120)])
+def test_a_week_does_not_leave_its_heater_on(edit, seconds):
+    live(
+        "when: home.times, zone: UTC, do: {out: {expr: value}}",
+        f"""
+        expect real home.out = true
+        {edit}
+        within {seconds} s expect real home.out = false
+        for 3 min expect real home.out = false
+        """,
+        more='entry @.about.home.times {kind: week}\nentry home.times "mon-sun 11:00 on, 12:02 off, 12:03 on, 13:00 off"',
     )
 
 
@@ -164,18 +184,21 @@ def test_a_borrowed_value_is_given_back():
 # -- pauses ----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("rule", [HEATING, "while: temp > 20, do: {out: false}, else: {out: true}"])
+@pytest.mark.parametrize("rule", THERMOSTATS)
 def test_a_paused_thermostat_stops_heating_and_does_not_start_again(rule):
     live(
         rule,
         f"""
         {PAUSE}
+        turn home.temp 3
         for 20 s expect real home.out = true
         turn home.temp 30
         within 9 s expect real home.out = false
         turn home.temp 2
         for 8 min expect real home.out = false
-        within 2 min expect real home.out = true
+        run 2 min
+        turn home.temp 1
+        within 9 s expect real home.out = true
         """,
     )
 

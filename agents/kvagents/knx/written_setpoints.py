@@ -46,6 +46,8 @@ class WrittenSetpoints(NamedTuple):
     def unmoved(self, value: Any, shown: float | None) -> WrittenSetpoints:
         """Note that no mode has moved the last write. So a `value` that was `shown` before came from the dial."""
         written = self.behind.get(value)
-        if value not in self.behind or shown is None or (written is not None and shown < written - SETBACK_K):
+        if value not in self.behind or shown is None:
+            return self
+        if written is not None and shown < written - SETBACK_K:
             return self  # that write may have ended the night
         return self._replace(behind={**self.behind, value: shown})

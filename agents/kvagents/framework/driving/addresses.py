@@ -8,13 +8,22 @@ address, which also reveals an edit that was made while the agent was down.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.attributes import Output
 from kvnode.core.path import Path
+from kvnode.model.sources import Source
 
 _KEY: Final = "addresses"
+
+
+class _Devices(NamedTuple):
+    """The devices of a plan. One without an address is known by its `names`: its entry and its command path."""
+
+    by_entry: dict[Path, str]
+    addresses: set[str]
+    names: set[Path]
 
 
 class Addresses:
@@ -25,16 +34,15 @@ class Addresses:
         self._recorded: Final[dict[Path, list[int]]] = {}
         self._replaced: Final[set[Path]] = set()
         """The entries that have yet to start with their new device."""
-        self._devices: dict[Path, str] = {}
-        self._dropped: set[Path] = set()
-        """The entries of the last plan whose devices the present one lacks."""
+        self._devices = _Devices({}, set(), set())
+        self._former = self._devices
 
-    def plan(self, addresses: Sequence[tuple[Output, str]]) -> None:
-        """Set the addresses of a new configuration."""
-        devices = {output.path: address or str(output.src) for output, address in addresses}
-        kept = set(devices.values())
-        self._dropped = {entry for entry, device in self._devices.items() if device not in kept}
-        self._devices = devices
+    def plan(self, addresses: Sequence[tuple[Output, str]], sources: Iterable[Source] = ()) -> None:
+        """Set the addresses of a new configuration, whose points have these `sources`."""
+        by_entry = {output.path: address for output, address in addresses if address}
+        names = {name for source in sources if source.set is not None for name in (source.set, source.config)}
+        self._former = self._devices
+        self._devices = _Devices(by_entry, set(by_entry.values()), names)
         self._planned = {}
         for output, address in addresses:
             if address:
@@ -42,7 +50,9 @@ class Addresses:
 
     def is_dropped(self, output: Output) -> bool:
         """Return True if no output of the present plan has the device that this one has had."""
-        return output.path in self._dropped
+        if (address := self._former.by_entry.get(output.path)) is not None:
+            return address not in self._devices.addresses
+        return output.src in self._former.names and self._devices.names.isdisjoint((output.src, output.path))
 
     def recall(self, src: Path, record: dict[str, Any]) -> None:
         """Take the addresses from the record of an earlier run."""

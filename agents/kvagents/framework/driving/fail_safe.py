@@ -106,8 +106,9 @@ def parting_value(device: DeviceState, part: PartState) -> Any:
     traits = part.traits
     if part.slots.is_locked:
         hold = None if part.slots.safety is None else part.slots.safety.hold
-        is_switch_on = hold is not None and hold.value is True and not hold.stays and not traits.profile.has_door
-        return False if is_switch_on else NOTHING
+        if hold is None or hold.stays or traits.profile.has_door:
+            return NOTHING
+        return False if hold.value is True else NOTHING
     if traits.rules.fail_safe is not NOTHING:
         return traits.rules.fail_safe
     value = part.watchdog.rest

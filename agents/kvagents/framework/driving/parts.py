@@ -61,9 +61,9 @@ class Traits:
     def rest_of(self, lease: Command) -> Any:
         """Return the rest value that a lease names, unless the output has a fail-safe value or it would move a door."""
         value = named_rest(lease.author, self.src)
-        if value is None or self.rules.fail_safe is not NOTHING or self.rules.is_action or self.is_timed(value):
+        if self.rules.fail_safe is not NOTHING or self.rules.is_action:
             return None
-        return value
+        return None if value is None or self.is_timed(value) else value
 
     def must_not_repeat(self, value: Any) -> bool:
         """Return True if a second write of this value could do harm, as for an action or a door."""

@@ -127,7 +127,7 @@ class DeviceAgents:
     def renewal_limit(self, command: Path, value: Any) -> timedelta | None:
         """Return the ``renew_within`` of an output, unless this is its fail-safe value."""
         decisions = (record.decision for record in self._of(command))
-        limits_s = [one.renew_within for one in decisions if one.renew_within and one.rest != value]
+        limits_s = [known.renew_within for known in decisions if known.renew_within and known.rest != value]
         return timedelta(seconds=min(limits_s)) if limits_s else None
 
     def is_held(self, command: Path, now: datetime) -> bool:

@@ -8,8 +8,8 @@ from typing import Any, Final
 from kvagents.rules.parsing.rule import Earlier, Rule, Step, Write
 from kvnode.core.path import Path
 
-ALARMS: Final = ("leak", "smoke", "problem")
-"""The kinds of sensors that can fall silent while the danger remains. Gas and carbon monoxide are a ``problem``."""
+ALARMS: Final = ("leak", "flood", "smoke", "problem")
+"""The kinds and names of sensors that can fall silent while the danger remains. Gas and carbon monoxide are a ``problem``."""
 
 
 def ends_of_holds(rule: Rule) -> Iterator[str]:
@@ -30,7 +30,7 @@ def ends_of_holds(rule: Rule) -> Iterator[str]:
 
 def reads_alarm(rule: Rule) -> bool:
     """Return True if a rule is triggered by one of the `ALARMS`."""
-    return not rule.sensed_kinds.isdisjoint(ALARMS)
+    return not rule.sensed.isdisjoint(ALARMS)
 
 
 def stays(rule: Rule, held: Write) -> bool:

@@ -90,10 +90,13 @@ def _unfinished(state: State, *, goes_on: bool, is_on_trial: bool) -> Iterable[t
     """
     if state.fingerprint is None and state.active and not goes_on:  # of release 0.7
         yield from ((path, want.value) for path, want in state.wants.items() if want.value)
-    for path, setting in state.footprint.items():
+    for path in state.footprint:
+        setting = state.endings.get(path) or state.footprint[path]
         if setting.needs_owner or setting.command.is_below(TRIED) or state.has_withheld(path):
             continue
-        is_ended = not is_on_trial or setting.command in state.undo_values or setting.value == setting.end
-        is_left = (setting.end is None or not is_ended) and (setting.is_temporary or setting.value is True)
-        if is_left or (setting.protects and state.active):
+        is_undone = setting.command in state.undo_values or setting.value == setting.end
+        is_ended = setting.end is not None and (is_undone or not is_on_trial)
+        is_running = setting.is_temporary or setting.value is True
+        is_protected = setting.protects and state.active
+        if is_protected or (is_running and not is_ended):
             yield path, setting.value

@@ -45,7 +45,7 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
     state = running.state
     if not running.is_in_force:
         state.footprint = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
-    state.endings = _idle_endings(running) if rule.idle_outputs else {}
+    state.endings = _regulated_endings(running) if rule.regulated else {}
     if not state.active and not running.run.steps and not state.footprint:
         return
     later = last_writes(running.run.steps)
@@ -66,13 +66,17 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
             state.endings[path] = _ending(running, write, None, end)
 
 
-def _idle_endings(running: Running) -> dict[Path, Setting]:
-    """Return the ends of what a thermostat runs while it is inactive. Its ``else`` must not be the last word."""
-    endings = {}
-    for write in running.rule.else_writes:
+def _regulated_endings(running: Running) -> dict[Path, Setting]:
+    """Return "off" for all that a thermostat or a week regulates. A run that sets nothing changes nothing here."""
+    regulated = running.rule.regulated
+    endings = {path: setting for path, setting in running.state.endings.items() if path in regulated}
+    for write in running.rule.writes:
         want = running.state.wants.get(write.path)
-        if write.path in running.rule.idle_outputs and want is not None:
-            endings[write.path] = _ending(running, write, want.value, False)
+        if write.path in regulated and want is not None:
+            if isinstance(want.value, bool):
+                endings[write.path] = _ending(running, write, want.value, False)
+            else:
+                endings.pop(write.path, None)
     return endings
 
 
@@ -103,16 +107,22 @@ def with_rest_marks(running: Running, act: Act) -> None:
 
 
 def _rest(running: Running, write: Write, value: Any, setting: Setting | None) -> Any:
-    if write.switches_on(value):
-        want = running.state.wants.get(write.path)
-        is_else = running.rule.is_state and not running.state.active and not running.run.steps
-        if (want is not None and want.is_restored) or (is_else and write.path not in running.rule.idle_outputs):
-            return value  # the rule has only given it back
-    end = None if setting is None else setting.end
-    if setting is None or end is None or isinstance(value, bool):
+    if write.switches_on(value) and _gives_back(running, write):
+        return value
+    if setting is None or isinstance(value, bool):
         return None
-    is_lower = is_number(end) and is_number(value) and end < value
-    return end if is_lower or end == "off" or (setting.is_override and is_number(end)) else None
+    if not (is_number(setting.end) and is_number(value)):
+        return "off" if setting.end == "off" else None
+    return setting.end if setting.is_override or setting.end < value else None
+
+
+def _gives_back(running: Running, write: Write) -> bool:
+    """Return True if a rule has only ended its own interference, by ``restore`` or by ``else``."""
+    want = running.state.wants.get(write.path)
+    if want is not None and want.is_restored:
+        return True
+    has_ended = running.rule.is_state and not running.state.active and not running.run.steps
+    return has_ended and write.path not in running.rule.regulated
 
 
 def note_undoing(running: Running, outputs: Outputs, now: datetime) -> None:

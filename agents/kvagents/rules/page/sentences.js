@@ -28,7 +28,7 @@ const BLINDS = /^blind in (.+)$/;
 const STEP = /^(?:min|max)\(([\w.]+) ([-+]) ([\d.]+), [\d.]+\)$/;
 const EVERY_ONE = { s: "every second", min: "every minute", h: "every hour" };
 const ANYONE = /^any home\.people\.\+$/;
-const ALARMS = ["leak", "smoke", "problem"];
+const ALARMS = ["leak", "flood", "smoke", "problem"];
 const FADE = ".fade";
 const CALLS = "home.hass.call.";
 const isSelection = (/** @type {string} */ name) => /^\w+ in |[+#]$/.test(name);
@@ -298,7 +298,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     const ended = new Set(settings(rule.else).flatMap(([name, value]) => (name === "restore" ? listed(value) : [name])).map(deviceOf));
     const held = settings(rule.do).filter(([name]) => !ended.has(deviceOf(name)) && isHoldable(name));
     const stays = ([name, value]) => (pointOf(name)?.kind === "lock" ? value === true : values.about(pathOf(name) ?? "").letsIn || pointOf(name)?.type === "door");
-    const readsAlarm = [...inputs].some((path) => ALARMS.includes(pointAt(path)?.kind ?? path.split(".").at(-1)));
+    const readsAlarm = [...inputs].some((path) => [pointAt(path)?.kind, ...path.split(".").at(-1).split(/[^a-z]+/i)].some((word) => ALARMS.includes(word)));
     return held.map(([name, value]) => {
       const isKept = readsAlarm || (pointOf(name)?.type === "valve" && !value) || stays([name, value]);
       const gaps = { name: isSelection(name) ? everyOne(name) : called(name) };

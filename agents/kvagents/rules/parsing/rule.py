@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -42,6 +43,8 @@ AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean", "names")
 MAX_MEMBERS: Final = 1000
 """The most values that one pattern may match."""
 NOWHERE: Final = Place()
+_WORD: Final = re.compile("[a-z]+")
+_CLIMATE: Final = frozenset({"temperature", "temp", "humidity"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +126,14 @@ class Write:
 
     def switches_off(self, value: Any) -> bool:
         """Return True if this value stops a device. Lowering a blind does not."""
-        return not self.is_action and not self.profile.has_door and self.profile.kind != "cover" and value in (0, "off")
+        if self.is_action or self.profile.has_door or self.profile.kind == "cover":
+            return False
+        return value in (0, "off")
+
+    @property
+    def is_computed_switch(self) -> bool:
+        """True if an expression switches its device on and off."""
+        return isinstance(self.value, Expression) and self.switches_on(True)
 
     @property
     def is_constant(self) -> bool:
@@ -498,21 +508,29 @@ class Rule:
         return frozenset([*self.when.values(), *self.edge_inputs])
 
     @cached_property
-    def sensed_kinds(self) -> frozenset[str]:
-        """The kinds of its triggers. The name of a value stands in for a kind that nobody has declared."""
-        kinds = set()
+    def sensed(self) -> frozenset[str]:
+        """The kinds of its triggers, and the words in their names, since not every sensor is given a kind."""
+        words = set()
         for source in self.triggers:
-            kind = (source.domain if isinstance(source, Aggregate) else self.domains.get(source, ANYTHING)).kind
-            kinds.add(kind.name if kind is not None else str(source).rpartition(".")[2].partition(" ")[0])
-        return frozenset(kinds)
+            domain = source.domain if isinstance(source, Aggregate) else self.domains.get(source, ANYTHING)
+            words.update(_WORD.findall(str(source).rpartition(".")[2].lower()))
+            if domain.kind is not None:
+                words.add(domain.kind.name)
+        return frozenset(words)
 
     @cached_property
-    def idle_outputs(self) -> frozenset[Path]:
-        """The outputs that a thermostat runs while inactive, as with ``while: temp > 21, do: {heater: false}``."""
-        if self.is_safety or self.sensed_kinds.isdisjoint(("temperature", "humidity")):
+    def regulated(self) -> frozenset[Path]:
+        """The outputs that it runs by the climate or by a week, without being active all that time.
+
+        Examples are ``while: temp > 21, do: {heater: false}, else: {heater: true}``, and a branch after ``when: temp``.
+        """
+        follows_week = not self.is_state and bool(self.weeks)
+        if self.is_safety or self.computes or not (follows_week or self.sensed & _CLIMATE):
             return frozenset()
-        stopped = {act.path for step in self.do for act in step.acts if act.value is False}
-        return frozenset(write.path for write in self.else_writes if write.switches_on(write.value)) & stopped
+        in_do = [act for step in self.do for act in step.acts if isinstance(act, Write)]
+        starting = self.else_writes if self.is_state else in_do
+        started = {write.path for write in starting if write.switches_on(write.value) or write.is_computed_switch}
+        return frozenset(write.path for write in in_do if write.value is False or write.is_computed_switch) & started
 
     @cached_property
     def edge_inputs(self) -> tuple[Path | Aggregate, ...]:

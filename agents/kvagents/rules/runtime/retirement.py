@@ -67,11 +67,8 @@ async def _end(kv: Client, setting: Setting, point: PointState, author: str, sta
         return False  # its agent has ended the value
     last = point.command if is_device else point.reading
     is_own = last is None or unmarked(last.author) in (author, *state.former_authors)
-    has_other_value = last is not None and last.value != setting.value and setting.value is not None
-    if last is not None and not is_own and not setting.needs_owner:
-        is_unheard = is_device and point.result is None
-        if (has_other_value and (is_unheard or not is_device)) or _is_of_other_controller(last.author, setting):
-            return False
+    if not is_own and _has_passed_on(setting, point):
+        return False
     decision = point.decision or Decision()
     known = () if last is None else Mark.of(last.author).after
     is_overruled = not decision.admits(known) and setting.value is not None and decision.goal != setting.value
@@ -85,9 +82,12 @@ async def _end(kv: Client, setting: Setting, point: PointState, author: str, sta
     return not is_overruled
 
 
-def _is_of_other_controller(author: str, setting: Setting) -> bool:
-    """Return True if a program has set an output since the rule did."""
-    return is_automatic(author) and setting.value is not None
+def _has_passed_on(setting: Setting, point: PointState) -> bool:
+    """Return True if a write by somebody else goes before the rule's end. A device's agent judges a person's."""
+    last = point.command or point.reading
+    if last is None or setting.value is None or setting.needs_owner:
+        return False
+    return is_automatic(last.author) or (last.value != setting.value and point.result is None)
 
 
 async def lift(kv: Client, holds: Collection[SafetyHold], outputs: Iterable[Path], limit_s: float = math.inf) -> None:
