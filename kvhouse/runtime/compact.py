@@ -33,8 +33,8 @@ from kvhouse.runtime.supervisor import next_pause_s
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.processes import Process, ending
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
+from kvnode.data.system.descriptors import have_descriptors
 from kvnode.data.system.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
-from kvnode.node.descriptors import have_descriptors
 from kvnode.node.errors import StartError
 from kvnode.service.manager import ServiceManager
 from kvnode.service.stages import Stage

@@ -29,6 +29,7 @@ from anyio.abc import TaskGroup, TaskStatus
 from kvnode.core.effects import Now, Report
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
+from kvnode.data.system.descriptors import have_descriptors
 from kvnode.data.system.journal import ERROR, for_stream
 from kvnode.data.system.line_writer import writer_to
 from kvnode.data.system.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
@@ -40,7 +41,6 @@ from kvnode.node.clients.server import ClientServer
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import EACH_AGENT, NodeConfig
-from kvnode.node.descriptors import have_descriptors
 from kvnode.node.diagnosis.doctor import Doctor
 from kvnode.node.diagnosis.metrics import reasons_not_ready
 from kvnode.node.driver import Driver

@@ -97,6 +97,7 @@ class FollowStream(ResumingStream[FollowItem]):
         self._handed_bytes = 0
         self._lent = 0
         """Credits returned early for `_part`. Without them, a group larger than the window would stall."""
+        self._broken_at: float | None = None
         self._handover: Final = session.handover if events else None
         self.tag: Final = 0 if self._handover is None else int.from_bytes(os.urandom(7))
         self._add(patterns)
@@ -203,6 +204,7 @@ class FollowStream(ResumingStream[FollowItem]):
             batch_ms=self._batch_ms,
             tag=self.tag,
             had_peers=self._had_peers(),
+            away_ms=None if self._broken_at is None else int((self._session.steady() - self._broken_at) * 1000),
         )
 
     def broken(self) -> None:
@@ -212,6 +214,7 @@ class FollowStream(ResumingStream[FollowItem]):
         self._drop_part()
         self._lent = 0
         if self._is_open and self._events:
+            self._broken_at = self._session.steady()
             self._put([EventsLost("the connection broke")], 0, 0)
         self._is_open = False
 

@@ -202,7 +202,10 @@ class SendEvent(Message, frozen=True, array_like=True, tag=70):
 
 
 class Events(Message, frozen=True, array_like=True, tag=71):
-    """Listen to events. Answer: EventRows, until cancelled. Those of the last `back_ms` come first, if still held."""
+    """Listen to events. Answer: EventRows, until cancelled. Those of the last `back_ms` come first, if still held.
+
+    Without `back_ms`, the late events of the last `away_ms` do, which is the time since the stream's connection broke.
+    """
 
     id: int
     path: Elements
@@ -210,6 +213,7 @@ class Events(Message, frozen=True, array_like=True, tag=71):
     depth: int | None
     credits: int
     back_ms: int = 0
+    away_ms: int | None = None
 
 
 class Status(Message, frozen=True, array_like=True, tag=72):

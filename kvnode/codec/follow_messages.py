@@ -41,8 +41,8 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
 
     `events` includes matching events, except those sent on this connection. With the id of an open stream, `add` and
     `remove` change its patterns and the rest is ignored. `number` increases with each request on a stream and is echoed
-    by a marker. Events that list `tag` as served are left out. The other fields are those of
-    :class:`.client_messages.Watch`.
+    by a marker. Events that list `tag` as served are left out. If the stream's connection broke `away_ms` ago, it
+    gets the late events that the node has taken since. The other fields are those of :class:`.client_messages.Watch`.
 
     Answer: Begin, Rows, Marker, then Rows, EventRows and Markers.
     """
@@ -61,6 +61,7 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
     batch_ms: int = 0
     tag: int = 0
     had_peers: bool | None = None
+    away_ms: int | None = None
 
 
 class Changes(Message, frozen=True, array_like=True, tag=108):

@@ -6,6 +6,7 @@ route is a chain of reliable links, but are lost when a link breaks. Live MQTT m
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from . import coverage
@@ -24,6 +25,7 @@ REPEATED: Final = "node [repeat]"
 """The author of a heartbeat that says nothing new, and therefore does not cross metered links."""
 _ANNOUNCEMENTS: Final = Pattern("@.claims.+.+.instance")
 """An agent announces itself to its own node only."""
+_ENVELOPE_BYTES: Final = 64
 _HEARTBEAT_WINDOWS: Final = 3
 """Changes fill at most two windows of a link. The third is for heartbeats, so that a busy host does not look dead."""
 
@@ -56,6 +58,21 @@ class Events:
             self._seq += 1
             state = self._state
             self._send(link, Event(state.name, state.session, self._seq, HEARTBEATS, heartbeat, author, direct=True))
+
+    def repeat(self, link: PeerState, events: Sequence[Event]) -> None:
+        """Send own events on a new link, before any newer one. The peer drops those that it has had.
+
+        If they exceed the window, the oldest are left out.
+        """
+        room = link.channel.window_bytes - link.channel.window
+        fitting = []
+        for event in reversed(events):
+            if link.sees(event.path) and len(event.value) + _ENVELOPE_BYTES <= room:
+                room -= len(event.value) + _ENVELOPE_BYTES
+                fitting.append(event)
+        for event in reversed(fitting):
+            link.channel.charge(len(event.value) + _ENVELOPE_BYTES)
+            self._send(link, event)
 
     def receive(self, link: PeerState, event: Event, now: Now) -> None:
         """Deliver and relay a peer's event, once. Raises ValueError if it is malformed."""
@@ -91,5 +108,5 @@ class Events:
             if link.channel.window >= windows * link.channel.window_bytes:
                 coverage.hit("event-dropped")  # the link is congested, and events are never queued
                 continue
-            link.channel.charge(len(event.value) + 64)
+            link.channel.charge(len(event.value) + _ENVELOPE_BYTES)
             self._send(link, event)

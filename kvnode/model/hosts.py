@@ -29,7 +29,7 @@ HOST_DOWN: Final = "host_down"
 CATCHING_UP: Final = "catching_up"
 """The error code for a node that has long been waiting for the changes of a host that it hears."""
 _AGENT_OF_AUTHOR: Final = re.compile(r"[^/]+/[^. ]+")
-_ECHO: Final = re.compile(r" \[echo (\d{1,20})\]\Z")
+_ECHO: Final = re.compile(r" \[echo (\d{1,20})\]")
 
 
 class Meeting(msgspec.Struct, frozen=True):
@@ -97,7 +97,7 @@ def agent_of(author: str) -> str:
 
 
 def echo_author(agent: str, tick: int) -> str:
-    """Return the author for an event that repeats the write of a press, just after a takeover."""
+    """Return the author for an event that repeats a write which the rules may have missed."""
     return f"{agent} [echo {tick}]"
 
 

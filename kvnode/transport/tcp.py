@@ -12,7 +12,7 @@ import logging
 import os
 import socket
 import stat
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
@@ -104,6 +104,8 @@ class SocketListeners:
         self._is_full = False
         """True if the last connection was refused because of the connection limit."""
         self.address: Final = address
+        self.on_full: Callable[[], None] = lambda: None
+        """Called for each connection that finds no room, under the connection limit or the system's."""
 
     async def serve(self, handler: Handler, *, max_connections: int = MAX_CONNECTIONS) -> None:
         """Run `handler` for each connection, see :class:`~kvnode.transport.base.Listener`."""
@@ -121,7 +123,7 @@ class SocketListeners:
 
             async def accept_from(listener: SocketListener) -> None:
                 while True:
-                    stream = await _accept(listener)
+                    stream = await _accept(listener, self.on_full)
                     if stream is None:
                         return
                     if self._count >= max_connections:
@@ -129,6 +131,7 @@ class SocketListeners:
                             self._is_full = True
                             fields = {"address": str(self.address), "limit": max_connections}
                             _log.warning("no room for more connections", extra=fields)
+                        self.on_full()
                         await stream.aclose()
                         continue
                     self._is_full = False
@@ -148,7 +151,7 @@ class SocketListeners:
                 os.unlink(self.address.path)
 
 
-async def _accept(listener: SocketListener) -> SocketStream | None:
+async def _accept(listener: SocketListener, on_full: Callable[[], None]) -> SocketStream | None:
     """Accept the next connection, or return None once the listener is closed."""
     while True:
         try:
@@ -158,6 +161,8 @@ async def _accept(listener: SocketListener) -> SocketStream | None:
         except OSError as err:
             if err.errno not in (*_FULL, errno.ECONNABORTED):
                 raise
+            if err.errno in _FULL:
+                on_full()
             await anyio.sleep(ACCEPT_RETRY_S)
         else:
             _no_delay(stream)

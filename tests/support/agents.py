@@ -17,13 +17,18 @@ import pytest
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, Check
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
-from kvagents.framework.testing.habits import HEALTHY_CONTRACT, HUNG_CONTRACT, LATE_CONTRACT
+from kvagents.framework.testing.habits import HEALTHY_CONTRACT, HUNG_CONTRACT, LATE_CONTRACT, ON_OFF_CONTRACT
 from kvhouse.testing import HouseNode
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.support.lag import Lag
 
-HABITS = {"obey_late": LATE_CONTRACT, "hang": HUNG_CONTRACT, "normal_states": HEALTHY_CONTRACT}
+HABITS = {
+    "obey_late": LATE_CONTRACT,
+    "hang": HUNG_CONTRACT,
+    "normal_states": HEALTHY_CONTRACT,
+    "on_off": ON_OFF_CONTRACT,
+}
 """The checks that a bench gets for having a method of this name."""
 SLOW_CHECKS = (
     "ends_in_order_on_sigterm",

@@ -155,7 +155,8 @@ class VirtualNode:
     def connect(self, author: str = "", **more: Any) -> AbstractAsyncContextManager[Client]:
         """Open a client, which waits for the node if that is away."""
         author = author or self.author
-        return connect(str(ADDRESS), author=author, patient=True, transport=self._clients, random=lambda: 0.0, **more)
+        more.setdefault("random", lambda: 0.0)
+        return connect(str(ADDRESS), author=author, patient=True, transport=self._clients, **more)
 
     async def get(self, path: Path | str) -> Reading:
         async with self.connect() as kv:

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Link, WatchItem
+from kvagents.mqtt.message_order import MessageOrder
 from kvnode.client import EventItem
 from kvnode.core.path import Path
 from kvnode.data.lateness import delay_of, may_act
@@ -43,6 +44,8 @@ class OwnEvents:
         self, link: Link, path: Path, hear: Hear, *, below: bool = False, is_reading: bool = False
     ) -> Callable[[], None]:
         """Subscribe, and return a function to unsubscribe."""
+        if is_reading:
+            hear = MessageOrder(hear, link.wall).on_item
 
         def from_node(item: WatchItem) -> None:
             """Drop the agent's own events, which a replay of missed ones includes."""

@@ -31,7 +31,7 @@ def delay_of_message(message: Change | EventItem) -> float:
 class Overtaking:
     """Finds a subscription's late messages that a newer one has overtaken, as when a device has moved to another host.
 
-    Messages that take the same route keep their order, so their times are not compared.
+    The order of one broker's messages is known, so their times are not compared.
     """
 
     def __init__(self) -> None:
@@ -42,8 +42,7 @@ class Overtaking:
         if published_at < now and self._newest is not None:
             newest, newest_at = self._newest
             is_older = newest.path == message.path and published_at < newest_at <= now  # the clock may have been set
-            is_same_route = type(newest) is type(message) and newest.node == message.node
-            if is_older and not is_same_route:
+            if is_older and newest.node != message.node:
                 return True
         self._newest = message, published_at
         return False
@@ -149,7 +148,7 @@ class LostMessages:
 
 class _Watch:
     def __init__(self, link: Link) -> None:
-        self._wall: Final = link.wall
+        self._link: Final = link
         self.values: Final[set[LastReport]] = set()
         self.records: Final[dict[Path, LossRecord]] = {}
         self._ends: Final = link.subscribe(BROKERS, self._on_item, below=True), link.on_events_lost(self._on_overrun)
@@ -163,7 +162,8 @@ class _Watch:
 
     def _on_overrun(self) -> None:
         """The node has dropped messages, because the agent has not kept up. Their topics are not known."""
-        now = self._wall()
+        self._link.overflowed(self._link.path, "messages are lost: the agent has not kept up with its node")
+        now = self._link.wall()
         for value in self.values:
             value.note_loss(now)
 

@@ -85,7 +85,7 @@ class ClientCalls:
         if isinstance(event, Refused):
             self._send(failure(request.id, RefusedError(event)))
             return
-        self._senders[event.seq] = Sender(self, request.served)
+        self._senders[event.seq] = Sender(self, request.served, is_dated=request.sent_ms is not None)
         if not request.quiet:
             self._send(p.Done(request.id))
 

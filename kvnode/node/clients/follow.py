@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from kvnode.codec.client import cost_of
-from kvnode.codec.client_messages import FULL, GAP, MORE, Begin, EventRow, EventRows, Marker
+from kvnode.codec.client_messages import FULL, GAP, MORE, Begin, Elements, EventRow, EventRows, Marker
 from kvnode.codec.follow_messages import Room
 from kvnode.core.effects import Notify
 from kvnode.core.entry import Siblings
@@ -45,6 +45,12 @@ class Sender(NamedTuple):
 
     owner: object
     served: tuple[int, ...] = ()
+    is_dated: bool = False
+    """True for a report that must not be lost, which names the time of its sending."""
+
+    def has_served(self, stream: FollowStream) -> bool:
+        """Return True if a stream must not get the event from the node."""
+        return stream.owner is self.owner or stream.tag in self.served
 
 
 @dataclass(slots=True, eq=False)
@@ -200,6 +206,12 @@ class FollowStream(Stream):
         self._take_newest()
         self._append(row)
         self._check_room()
+
+    def deliver_missed(self, row: EventRow, sender: Sender) -> None:
+        """Queue an event that has come while the client was reconnecting, if a pattern matches it."""
+        is_covered = any(added.stream is self for added in self._index.of(path_key(row.path)))
+        if is_covered and self.events and not sender.has_served(self):
+            self.deliver(row)
 
     def _check_room(self) -> None:
         """Start over if the queue is too long."""
@@ -406,10 +418,15 @@ class Followers:
         key = path_key(row.path)
         streams = self._current_routes().get(key)
         for stream in self._route(key) if streams is None else streams:
-            has_it = sender is not None and (stream.owner is sender.owner or stream.tag in sender.served)
-            if stream.events and not has_it:
+            if stream.events and not (sender is not None and sender.has_served(stream)):
                 stream.deliver(row)
                 stream.wake()
+
+    def with_own_tags(self, sender: Sender, path: Elements) -> Sender:
+        """Count the sender's own streams as served, so that they are recognised on its next connection."""
+        streams = {added.stream for added in self.index.of(path_key(path))}
+        tags = [stream.tag for stream in streams if stream.owner is sender.owner and stream.tag is not None]
+        return sender._replace(served=(*sender.served, *tags))
 
     def _current_routes(self) -> dict[bytes, tuple[FollowStream, ...]]:
         if self._revision != self.index.revision or len(self._routes) >= MAX_ROUTES:

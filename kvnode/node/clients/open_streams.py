@@ -270,8 +270,12 @@ class OpenStreams:
 
     def _events(self, request: p.Events) -> None:
         stream = EventStream(request.id, request.credits, checked_scope(request, self._gate.view))
+        now = self._driver.now().mono
         if request.back_ms > 0:
-            for event, row in self._shared.recent.within(request.back_ms, self._driver.now().mono):
+            for event, row in self._shared.recent.within(request.back_ms, now):
+                stream.deliver(event, row)
+        elif request.away_ms is not None:
+            for event, row, _ in self._shared.kept.since(now - request.away_ms, now):
                 stream.deliver(event, row)
         self._open(stream)
         self._shared.events[stream] = None
@@ -345,13 +349,21 @@ class OpenStreams:
         if context is None and replica.is_current:
             self._send_standing(stream, None)
             stream.begin(p.FULL)
+            self._deliver_missed(stream, request, self._driver.now().mono)
         else:
             self._tasks.start_soon(self._resume, stream, request, context)
+
+    def _deliver_missed(self, stream: WatchStream | FollowStream, request: p.Watch | Follow, asked_at: int) -> None:
+        """Give a resumed stream the kept events that have come since its connection broke."""
+        if isinstance(stream, FollowStream) and isinstance(request, Follow) and request.away_ms is not None:
+            for _, row, sender in self._shared.kept.since(asked_at - request.away_ms, self._driver.now().mono):
+                stream.deliver_missed(row, sender)
 
     async def _resume(
         self, stream: WatchStream | FollowStream, request: p.Watch | Follow, context: Known | None
     ) -> None:
         """Give the node time to catch up, and begin a pass. If it is still behind, begin another when that ends."""
+        asked_at = self._driver.now().mono
         seen = Known() if context is None else context
         ahead = self._shared.readers_ahead
         resumption = Resumption(
@@ -369,6 +381,7 @@ class OpenStreams:
             stream.begin(p.DELTA if is_delta else p.FULL, context)
         else:
             stream.begin(p.RESET, reason=BEHIND if is_behind else behind(resumption.knows_context(), wait_s))
+        self._deliver_missed(stream, request, asked_at)
         stream.wake()
         if is_behind:
             with ahead.counting(resumption):

@@ -11,6 +11,7 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import choose_protocol, framed
 from kvnode.core.effects import Notify
 from kvnode.core.messages import Event
+from kvnode.core.peer_state import PeerState
 from kvnode.data.text.plural import counted
 from kvnode.node.application import Application
 from kvnode.node.diagnosis.metrics import Metric, metrics_of, reasons_not_ready
@@ -56,6 +57,7 @@ class ClientServer(Shared):
             driver.on_system_notify(self._update_policy),
             driver.on_system_notify(self._update_peers),
             driver.on_deliver(self._deliver),
+            driver.greetings.add(self._repeat_kept),
         )
 
     async def serve(
@@ -153,9 +155,17 @@ class ClientServer(Shared):
         if len(self.share_followers):
             self.share_followers.notify(changes)
 
+    def _repeat_kept(self, link: PeerState) -> None:
+        """Give a peer the kept events. This must precede the election's heartbeat, whose number is higher."""
+        self.driver.replica.events.repeat(link, self.kept.for_peer(link.name, link.session, self.driver.turn_time.mono))
+
     def _deliver(self, event: Event) -> None:
         sender = self.senders.pop(event.seq, None) if event.session == self.driver.replica.session else None
-        self.recent.add(event, self.driver.turn_time.mono)
+        now = self.driver.turn_time.mono
+        self.recent.add(event, now)
+        if sender is not None and self.kept.wants(event, sender, now):
+            peers = {link.name: link.session for link in self.driver.replica.links.values()}
+            self.kept.add(event, self.followers.with_own_tags(sender, event.path), peers, now)
         row = event_row(event)
         for stream in self.events:
             if stream.deliver(event, row):

@@ -18,7 +18,7 @@ from .lock_tokens import LockTokens
 from .login_uses import LoginUses
 from .memory_limit import MemoryLimit
 from .outside_view import UnmetNeeds
-from .recent_events import RecentEvents
+from .recent_events import KeptReports, RecentEvents
 from .resuming import ReadersAhead
 from .rows import RowEncoder
 from .scan_budget import ScanBudget
@@ -60,6 +60,7 @@ class Shared(ABC):
         self.events: Final[dict[EventStream, None]] = {}
         self.readers_ahead: Final = ReadersAhead()
         self.recent: Final = RecentEvents()
+        self.kept: Final = KeptReports(driver.now().mono)
         self.unmet_needs: Final = UnmetNeeds(driver)
         self.senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""

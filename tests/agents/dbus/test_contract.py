@@ -34,6 +34,9 @@ class DbusBench(AgentBench):
         self._spy = stack.enter_context(spy_on(Driver, "answer"))
         self.output = {"item": f"vebus/276{SETPOINT}", "src": f"set.{self.name}"}
 
+    def on_off(self):
+        return {"expr": "value % 2 >= 1"}
+
     def change(self):
         self._soc += 1
         self.gx.update("battery", {"/Soc": self._soc})
@@ -91,6 +94,8 @@ class DbusBench(AgentBench):
 
 
 class MqttBench(DbusBench):
+    report_s = 0.3
+
     def open(self, stack):
         self._broker = FilePath(stack.enter_context(TemporaryDirectory())), free_port()
         stack.enter_context(patch.multiple("kvagents.dbus.venus_mqtt", PROBE_S=1, FIRST_PROBE_S=3))

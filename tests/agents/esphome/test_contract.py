@@ -47,6 +47,9 @@ class EsphomeBench(AgentBench):
     def override(self, command: float) -> None:
         self._board.set(command)
 
+    def on_off(self):
+        return {"expr": "value % 2 >= 1", "inverse": "value * 1"}
+
     def change(self) -> float:
         return self._board.set(self._board.level + 1)
 

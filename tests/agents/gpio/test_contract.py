@@ -15,6 +15,7 @@ from tests.support.lag import Lag
 
 
 class GpioBench(AgentBench):
+    report_s = 0.2
     bad_key = "line"
     commands = (True, False)
 
@@ -29,6 +30,9 @@ class GpioBench(AgentBench):
         self.good = {"chip": self._board.name, "line": 1, "dest": str(self.reading)}
         self.bad = {**self.good, "line": -1}
         self.output = {"line": 2, "mode": "write", "src": f"set.{self.name}"}
+
+    def on_off(self):
+        return {}
 
     def change(self) -> bool:
         self._level = not self._level

@@ -18,16 +18,17 @@ from tests.support.agents import AgentBench, AgentContract
 from tests.support.lag import Lag
 
 ENTITY = "number.level"
+CONTACT = "binary_sensor.door"
 
 
 class Obedient(FakeApi):
     """Its one entity takes values. Changes without a client are only stored."""
 
-    async def set(self, state: object) -> None:
-        self.states[ENTITY]["s"] = str(state)
+    async def set(self, state: object, entity: str = ENTITY) -> None:
+        self.states[entity]["s"] = str(state)
         socket, _ = self._subscriptions.get("subscribe_entities", (None, 0))
         if socket is not None and not socket.closed:
-            await self.change(ENTITY, str(state))
+            await self.change(entity, str(state))
 
     async def _answer(self, socket, request) -> None:
         await super()._answer(socket, request)
@@ -69,6 +70,16 @@ class AdoptedBench(AgentBench):
 
     def override(self, command):
         self._portal.call(self._api.set, command)
+
+    def on_off(self):
+        self._api.add(CONTACT, "off")
+        self.output = {"entity": CONTACT}
+        self.change = self._turn_contact
+        return {}
+
+    def _turn_contact(self):
+        self._level += 1
+        self._portal.call(self._api.set, "off" if self._level % 2 else "on", CONTACT)
 
     def change(self):
         self._level += 1

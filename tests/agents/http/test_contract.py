@@ -19,6 +19,7 @@ BOOTING = (
 
 
 class HttpBench(AgentBench):
+    report_s = 0.5
     bad_key = "url"
 
     def open(self, stack):
@@ -49,6 +50,9 @@ class HttpBench(AgentBench):
 
     def fall_silent(self):
         self._is_silent = True
+
+    def on_off(self):
+        return {"expr": "value % 2 >= 1"}
 
     def change(self):
         self._power += 1

@@ -33,6 +33,9 @@ class KnxBench(AgentBench):
         self.bad = {**self.good, "dpt": "99.123"}
         self.output = {"address": "4/0/2", "state_address": "4/0/3", "dpt": "7.001", "src": f"set.{self.name}"}
 
+    def on_off(self):
+        return {"expr": "value % 2 >= 1"}
+
     def change(self) -> int:
         self._level += 1
         self._bus.say("4/0/1", Datapoint("7.001").encode(self._level))

@@ -16,6 +16,7 @@ from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 
 class ModbusBench(AgentBench):
+    report_s = 0.5
     bad_key = "register"
     commands = (5, 9)
 
@@ -48,6 +49,9 @@ class ModbusBench(AgentBench):
 
     def override(self, command: int) -> None:
         self._unit.holding[8] = command
+
+    def on_off(self):
+        return {"expr": "value % 2 >= 1"}
 
     def change(self) -> int:
         self._unit.holding[7] = self._unit.holding.get(7, 100) + 1

@@ -18,13 +18,21 @@ class BrokerProcess:
     """``kv mqtt serve`` on a free port. Killed at the end of the block."""
 
     def __init__(
-        self, node: NodeProcess, folder: Path, *args: str, port: int | None = None, env: dict[str, str] | None = None
+        self,
+        node: NodeProcess,
+        folder: Path,
+        *args: str,
+        port: int | None = None,
+        env: dict[str, str] | None = None,
+        ulimit: str = "",
     ) -> None:
         self.env = env
         self.port = port or free_port()
         self.log = folder / f"broker-{self.port}.log"
         listen = () if "--listen" in args else ("--listen", f"127.0.0.1:{self.port}")
         self._command = [sys.executable, "-m", "kvnode", "mqtt", "serve", "--node", node.address, *listen, *args]
+        if ulimit:
+            self._command = ["sh", "-c", f'ulimit {ulimit} && exec "$@"', "sh", *self._command]
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:

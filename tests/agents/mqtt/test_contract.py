@@ -62,6 +62,9 @@ class DeviceBench(AgentBench):
         with sync.connect(self.address) as kv:
             kv.set(Path(("mqtt", self.name, what)), payload)
 
+    def on_off(self):
+        return {"expr": "value % 2 >= 1"}
+
     def change(self) -> int:
         self._count += 1
         self._say("value", json.dumps({"n": self._count}))
@@ -103,6 +106,7 @@ class DimmerBench(DeviceBench):
 
     commands = (70, 30)
     obeyed = DeviceBench.truth
+    on_off = None
 
     def open(self, stack: ExitStack) -> None:
         super().open(stack)

@@ -129,7 +129,7 @@ async def test_a_retained_message_expires_silently() -> None:
         assert (cellar.tree.at("mqtt.door"), cellar.client("new", "#").messages()) == (None, [])
 
 
-@pytest.mark.parametrize(("retain", "waits_s"), [(False, 16), (True, 21)])
+@pytest.mark.parametrize(("retain", "waits_s"), [(False, 10), (True, 21)])
 async def test_the_wait_for_the_node_counts(retain: bool, waits_s: int) -> None:
     async with two_hosts() as (attic, cellar):
         reader = cellar.client("far", "#")

@@ -22,7 +22,7 @@ STORED = json.loads(FilePath(__file__).with_name("losses-1.json").read_text())
 @given(st.lists(st.tuples(st.sampled_from("abcdef"), st.integers(0, 60))))
 def test_each_message_is_kept_or_reported_and_a_topic_loses_its_oldest_first(published):
     messages = [
-        backlog.LiveMessage(IncomingMessage(Message(topic, b""), "", None, None, 0.0), Path(), "", size, number)
+        backlog.LiveMessage(IncomingMessage(Message(topic, b""), "", None, None, 0.0, number), Path(), "", size)
         for number, (topic, size) in enumerate(published)
     ]
     waiting = backlog.Backlog()
@@ -45,6 +45,6 @@ def test_a_stored_record_is_read():
 @pytest.mark.parametrize(("text", "topics"), [(json.dumps(STORED[NAME]), STORED[NAME]), ("[", [])])
 async def test_the_stored_topics_are_noted_as_lost(tmp_path, text, topics):
     (tmp_path / NAME).write_text(text)
-    outbox = Mock()
-    await UnsentFile(tmp_path, outbox).load()
-    assert [call.args[0] for call in outbox.losses.note.call_args_list] == topics
+    upstream = Mock()
+    await UnsentFile(tmp_path, upstream).load()
+    assert [call.args[0] for call in upstream.outbox.losses.note.call_args_list] == topics

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import json
+import shutil
+import sqlite3
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
+from itertools import groupby, product
 from pathlib import Path as FilePath
 from typing import Any
 
 import anyio
 import pytest
 
+from kvagents.framework.link import OVERFLOW_S
+from kvagents.framework.tree import writer
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import Puback
 from kvagents.mqtt.io.serve import CLIENT_OPTIONS, Options, Parts
-from kvagents.mqtt.io.unsent_file import NAME, UnsentFile
+from kvagents.mqtt.io.unsent_file import MESSAGES, UnsentFile
 from kvagents.mqtt.report_times import MAY_BE_LOST
 from kvagents.mqtt.tree import backlog, losses
 from kvagents.rules.agent import Rules
@@ -43,7 +48,7 @@ async def broker(tree: VirtualNode, folder: FilePath | None = None) -> AsyncIter
         async with tree.connect("mqtt", options=CLIENT_OPTIONS) as kv, anyio.create_task_group() as tasks:
             parts = Parts(Options([], []), kv, None, wants_login=False)
             if folder is not None:
-                unsent = UnsentFile(folder, parts.outbox)
+                unsent = UnsentFile(folder, parts.upstream)
                 await unsent.load()
                 tasks.start_soon(unsent.run)
             tasks.start_soon(parts.link.run)
@@ -265,20 +270,198 @@ async def test_a_value_is_unknown_when_the_node_has_dropped_events_for_a_slow_ag
         assert await verdict(tree, "home.leak") == f"unknown: {MAY_BE_LOST}"
 
 
-async def test_a_broker_that_stops_with_a_backlog_reports_the_loss_at_its_next_start(tmp_path: FilePath) -> None:
-    tree = VirtualNode(VALUES)
-    async with running(Mqtt(), tree):
-        async with broker(tree, tmp_path) as parts:
-            sensor = Device(parts)
-            await sensor.says("cellar/leak", "false")
-            await sensor.says("meter", "5")
-            tree.away = True
-            await anyio.sleep(0.1)
+LEAK_RULE = {"agent.rules.house.leak": {"while": "home.leak", "do": {"home.log": "wet"}, "else": {"home.log": "dry"}}}
+
+
+def changes(values: list[Any]) -> list[Any]:
+    return [value for value, _ in groupby(values)]
+
+
+async def flood(sensor: Device, ways: tuple[bool, bool]) -> None:
+    """Report a leak and its end in one burst. `ways` says which of them are retained."""
+    sensor.broker.now = anyio.current_time()
+    for payload, retain in zip(("true", "false"), ways, strict=True):
+        sensor.publish("cellar/leak", payload, 1, retain)
+    await anyio.sleep(0.5)
+
+
+WAYS = list(product([False, True], repeat=2))
+
+
+@pytest.mark.parametrize("ways", WAYS)
+@pytest.mark.parametrize("is_adopted", [False, True])
+@pytest.mark.parametrize("kind", ["none", "agent", *OUTAGES])
+async def test_a_leak_that_ends_at_once_is_read_once(kind: str, is_adopted: bool, ways: tuple[bool, bool]) -> None:
+    tree = VirtualNode(adopted_leak() if is_adopted else VALUES)
+    async with broker(tree) as parts:
+        sensor = Device(parts)
+        async with running(Mqtt(), tree, wait_s=5):
+            await sensor.says("cellar/leak", "false", retain=ways[1])
+            await anyio.sleep(100)
+            (leak,) = [str(path) for path, value in tree.entries.items() if path[0] == "home" and value is False]
+            if kind == "none":
+                await flood(sensor, ways)
+            elif kind != "agent":
+                async with outage(tree, kind, 5):
+                    await flood(sensor, ways)
+            if kind != "agent":
+                assert (changes(tree.written(leak)), tree.errors()) == ([False, True, False], [])
+                return
+        await anyio.sleep(1)
+        await flood(sensor, ways)
+        async with running(Mqtt(), tree, wait_s=SETTLED_S):
+            assert (changes(tree.written(leak)), tree.errors()) == ([False, True, False], [])
+
+
+@pytest.mark.parametrize("ways", WAYS)
+@pytest.mark.parametrize("kind", OUTAGES)
+@pytest.mark.parametrize("remote", ["rules", "rules and agent"])
+async def test_a_leak_reaches_a_host_that_links_later(remote: str, kind: str, ways: tuple[bool, bool]) -> None:
+    near = VirtualNode(VALUES | LEAK_RULE)
+    far = VirtualNode()
+    near.join(far)
+    await anyio.sleep(1)
+    async with running(Mqtt(), near if remote == "rules" else far), running(Rules(), far), broker(near) as parts:
+        sensor = Device(parts)
+        await sensor.says("cellar/leak", "false")
+        await anyio.sleep(100)
+        before = len(far.written("home.log"))
+
+        async def link_again() -> None:
+            await anyio.sleep(10.6 + 12)
+            near.join(far)
+
+        async with anyio.create_task_group() as tasks, outage(near, kind, 10):
+            near.cut()
+            tasks.start_soon(link_again)
+            await flood(sensor, ways)
+        assert (far.written("home.log")[before:], far.at("home.leak")) == (["wet", "dry"], False)
+
+
+async def test_another_broker_gets_a_kept_message_once() -> None:
+    near = VirtualNode()
+    far = VirtualNode()
+    near.join(far)
+    async with broker(near) as parts, broker(far) as other:
+        sensor, local, remote = Device(parts), Device(parts, "local"), Device(other, "remote")
+        local.subscribe("#")
+        remote.subscribe("#")
+        await anyio.sleep(100)
+        with near.stalled():
+            near.cut()
             await sensor.says("cellar/leak", "true")
-        assert (tmp_path / NAME).read_text() == '["cellar/leak"]'
-        tree.away = False
-        async with broker(tree, tmp_path):
-            await anyio.sleep(SETTLED_S)
-        assert await verdict(tree, "home.leak") == f"unknown: {MAY_BE_LOST}"
-        assert await verdict(tree, "home.power") == "fresh"
-        assert not (tmp_path / NAME).exists()
+            await anyio.sleep(10)
+        for _ in range(2):
+            await anyio.sleep(2)
+            near.cut()
+            await anyio.sleep(1)
+            near.join(far)
+        await anyio.sleep(SETTLED_S)
+        assert (local.payloads(), remote.payloads()) == (["true"], ["true"])
+
+
+async def test_on_off_values_below_kv_are_all_written() -> None:
+    tree = VirtualNode({"home.leak": False})
+    async with broker(tree) as parts:
+        sensor = Device(parts)
+        await sensor.says("kv/home/level", "1")
+        async with outage(tree, "restart", 5):
+            for leak, level in [("true", "2"), ("false", "3")]:
+                await sensor.says("kv/home/leak", leak)
+                await sensor.says("kv/home/level", level)
+        assert (tree.written("home.leak"), tree.written("home.level")) == ([True, False], [1, 3])
+
+
+async def test_a_retained_meter_overflows_without_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(backlog, "MAX_BACKLOG", 5)
+    tree = VirtualNode(VALUES)
+    async with running(Mqtt(), tree), broker(tree) as parts:
+        sensor = Device(parts)
+        async with outage(tree, "restart", 0):
+            await flood(sensor, (True, True))
+            for watts in range(10, 30):
+                await sensor.says("meter", str(watts), retain=True)
+        assert (changes(tree.written("home.leak")), tree.at("home.power"), tree.errors()) == ([True, False], 29, [])
+
+
+@pytest.mark.parametrize("ways", WAYS)
+@pytest.mark.parametrize("is_crash", [False, True])
+async def test_a_backlog_outlasts_a_stop_of_all(tmp_path: FilePath, is_crash: bool, ways: tuple[bool, bool]) -> None:
+    """The rules start last."""
+    tree = VirtualNode(VALUES | LEAK_RULE)
+    first, second = tmp_path / "first", tmp_path / "second"
+    first.mkdir()
+    async with broker(tree, first) as parts:
+        sensor = Device(parts)
+        async with running(Mqtt(), tree), running(Rules(), tree):
+            await sensor.says("cellar/leak", "false")
+            await anyio.sleep(100)
+        before = len(tree.written("home.log"))
+        await anyio.sleep(1)
+        tree.away = True
+        await anyio.sleep(0.1)
+        await flood(sensor, ways)
+        shutil.copytree(first, second)
+    tree.away = False
+    folder = second if is_crash else first
+    async with broker(tree, folder), running(Mqtt(), tree, wait_s=15), running(Rules(), tree, wait_s=SETTLED_S):
+        assert (tree.written("home.log")[before:], tree.at("home.leak")) == (["wet", "dry"], False)
+        assert (tree.errors(), list(folder.iterdir())) == ([], [])
+
+
+async def test_a_restored_message_does_not_replace_a_newer_retained_one(tmp_path: FilePath) -> None:
+    tree = VirtualNode()
+    async with broker(tree, tmp_path) as parts:
+        tree.away = True
+        await anyio.sleep(0.1)
+        await Device(parts).says("cellar/leak", "false", retain=True)
+    tree.away = False
+    tree.put("mqtt.cellar.leak", "true")
+    async with broker(tree, tmp_path):
+        await anyio.sleep(SETTLED_S)
+        assert tree.at("mqtt.cellar.leak") == "true"
+        assert ["messages to cellar/leak are lost" in error for error in tree.errors()] == [True]
+
+
+async def test_a_damaged_backlog_is_reported(tmp_path: FilePath) -> None:
+    (tmp_path / MESSAGES).write_text("damaged" * 100)
+    tree = VirtualNode()
+    async with broker(tree, tmp_path):
+        await anyio.sleep(SETTLED_S)
+        assert ["messages to some topics are lost" in error for error in tree.errors()] == [True]
+
+
+async def test_the_first_format_of_the_backlog_is_handed_on(tmp_path: FilePath) -> None:
+    with closing(sqlite3.connect(tmp_path / MESSAGES)) as db:
+        db.executescript(FilePath(__file__).with_name("unsent-1.sql").read_text())
+    tree = VirtualNode(VALUES)
+    async with running(Mqtt(), tree), broker(tree, tmp_path):
+        await anyio.sleep(SETTLED_S)
+        assert (changes(tree.written("home.leak")), tree.at("mqtt.cellar.leak")) == ([True, False], "false")
+
+
+async def test_a_script_that_reconnects_after_the_broker_gets_its_backlog() -> None:
+    tree = VirtualNode()
+    async with broker(tree) as parts, tree.connect(random=lambda: 1.0) as kv, kv.events("mqtt") as events:
+        await anyio.sleep(30)
+        async with outage(tree, "restart", 10):
+            await Device(parts).says("cellar/leak", "true")
+        with anyio.fail_after(1):
+            assert (await anext(events)).value == "true"
+
+
+async def test_an_overflow_of_the_agents_queue_is_an_error_for_an_hour(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(writer, "MOST_CHANGES", 4)
+    tree = VirtualNode(VALUES)
+    async with running(Mqtt(), tree), broker(tree) as parts:
+        sensor = Device(parts)
+        async with outage(tree, "restart", 5):
+            for _ in range(20):
+                await flood(sensor, (False, False))
+        for _ in range(2):
+            assert ["changes of home.leak are lost" in error for error in tree.errors()] == [True]
+            assert await verdict(tree, "home.leak") == "fresh"
+            await anyio.sleep(OVERFLOW_S * 0.6)
+            await flood(sensor, (False, False))
+        await anyio.sleep(SETTLED_S)
+        assert tree.errors() == []

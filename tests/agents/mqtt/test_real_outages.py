@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from kvagents.mqtt.io.unsent_file import NAME
+from kvagents.mqtt.io.unsent_file import MESSAGES
 from kvagents.mqtt.report_times import MAY_BE_LOST
 from kvagents.mqtt.tree.backlog import MAX_BACKLOG
 from kvnode.client import sync
@@ -98,39 +98,42 @@ def test_another_host_gets_a_message_that_has_waited_for_a_restart(tmp_path: Pat
 
 
 @pytest.mark.parametrize("retain", [False, True])
-def test_a_broker_that_is_stopped_just_after_the_nodes_restart_loses_nothing(tmp_path: Path, retain: bool) -> None:
-    """An upgrade restarts them in this order."""
+def test_a_broker_that_is_restarted_without_its_node_loses_nothing(tmp_path: Path, retain: bool) -> None:
     data = tmp_path / "broker"
     with (
         NodeProcess("a", tmp_path) as node,
         BrokerProcess(node, tmp_path, "--data", str(data)) as broker,
         BrokerProcess(node, tmp_path, "--name", "other") as other,
-        Client(broker) as sensor,
         Client(other) as listener,
     ):
         listener.subscribe("cellar/leak")
-        sensor.subscribe("cellar/last")
-        node.terminate()
-        wait_for(lambda: "unreachable" in broker.log.read_text(), "the broker's notice")
-        sensor.paho.publish("cellar/leak", "true", qos=0, retain=retain)
-        sensor.publish("cellar/last", "1")
-        assert sensor.next()[0] == "cellar/last"
+        with Client(broker) as sensor:
+            node.terminate()
+            wait_for(lambda: "unreachable" in broker.log.read_text(), "the broker's notice")
+            sensor.paho.publish("cellar/leak", "true", qos=0, retain=retain)
+            wait_for((data / MESSAGES).exists, "the backlog's file")
+            assert broker.stop() == 0
+        broker.start()
         node.start()
-        wait_for(lambda: broker.log.read_text().count("the node is connected") == 2, "the node's return")
-        assert broker.stop() == 0
-        assert not (data / NAME).exists()
         assert listener.next()[:2] == ("cellar/leak", b"true")
+        wait_for(lambda: not (data / MESSAGES).exists(), "the end of the backlog")
 
 
-def test_a_broker_without_a_node_stops_and_keeps_the_topics_of_its_losses(tmp_path: Path) -> None:
-    data = tmp_path / "broker"
+def test_a_stall_hides_no_message_from_another_host(tmp_path: Path) -> None:
     with (
-        NodeProcess("a", tmp_path) as node,
-        BrokerProcess(node, tmp_path, "--data", str(data)) as broker,
-        Client(broker) as sensor,
+        NodeProcess("a", tmp_path) as near,
+        NodeProcess("b", tmp_path, peers=[near.address]) as far,
+        BrokerProcess(near, tmp_path) as near_broker,
+        BrokerProcess(far, tmp_path) as far_broker,
+        Client(near_broker) as sensor,
+        Client(far_broker) as listener,
+        sync.connect(far.address) as kv,
     ):
-        node.terminate()
-        wait_for(lambda: "unreachable" in broker.log.read_text(), "the broker's notice")
-        sensor.publish("cellar/leak", "true")
-        assert broker.stop() == 0
-        assert (data / NAME).read_text() == '["cellar/leak"]'
+        listener.subscribe("cellar/leak")
+        kv.wait_for("@.mqtt.brokers.a", timeout=WAIT_S)
+        os.kill(near.pid, signal.SIGSTOP)
+        wait_for(lambda: kv.status()["members_away"], "the end of the link")
+        for payload in ("true", "false"):
+            sensor.publish("cellar/leak", payload)
+        os.kill(near.pid, signal.SIGCONT)
+        assert [listener.next()[1] for _ in range(2)] == [b"true", b"false"]

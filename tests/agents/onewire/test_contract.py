@@ -20,6 +20,7 @@ PINS = Rom.parse("3A.67452301EF11")
 
 
 class OneWireBench(AgentBench):
+    report_s = 0.8
     bad_key = "interval"
     commands = (True, False)
 
@@ -44,6 +45,9 @@ class OneWireBench(AgentBench):
         self._bus.celsius[WARM] = 81.0  # near the power-on value
         self._thermometer = self._bus.unplug(WARM)
         self._bus.plug(self._thermometer)
+
+    def on_off(self):
+        return {"device": str(WARM), "dest": str(self.reading), "expr": "value % 2 >= 1", "kind": "problem"}
 
     def change(self) -> float:
         self._bus.celsius[WARM] = self._bus.celsius[WARM] // 1 + 1.5
@@ -92,7 +96,7 @@ class OneWireBench(AgentBench):
 class ReadBackBench(OneWireBench):
     """Its switch has a ``state``, and no ``dest``."""
 
-    hang = normal_states = None  # it has no thermometer
+    hang = normal_states = on_off = None  # it has no thermometer
 
     def open(self, stack: ExitStack) -> None:
         super().open(stack)

@@ -21,6 +21,7 @@ from tests.support.agents import AgentBench, AgentContract
 
 class SatelliteBench(AgentBench):
     kind = Satellite()
+    report_s = 0.3
     bad_key = "pin"
     commands = (True, False)
 
@@ -35,6 +36,9 @@ class SatelliteBench(AgentBench):
         self.good = {"port": str(self._board.port), "driver": "input", "pin": 1, "dest": str(self.reading)}
         self.bad = {**self.good, "pin": -1}
         self.output = {"driver": "relay", "pin": 2, "src": f"set.{self.name}"}
+
+    def on_off(self):
+        return {}
 
     def change(self) -> bool:
         self._board[1] ^= 1

@@ -16,6 +16,7 @@ from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 
 class WagoBench(AgentBench):
+    report_s = 0.3
     bad_key = "channel"
     commands = (True, False)
 
@@ -45,6 +46,9 @@ class WagoBench(AgentBench):
 
     def override(self, command: bool) -> None:
         self._controller.set((2, 4), command)
+
+    def on_off(self):
+        return {}
 
     def change(self) -> bool:
         level = not self._controller.daemon.levels[1, 2]

@@ -6,7 +6,7 @@ import resource
 
 import pytest
 
-from kvnode.node.descriptors import SPARE, have_descriptors
+from kvnode.data.system.descriptors import SPARE, have_descriptors
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.liveness import Liveness
 from kvagents.framework.tree.point_index import PointIndex
 from kvagents.framework.tree.reporter import Reporter
-from kvnode.client import Change, Uptodate
+from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.system.wakeup import Wakeup
@@ -111,6 +111,8 @@ class Inputs:
         self._arrived: Final[dict[Path, _Arrival]] = {}
         self._judged: Final[dict[Path, _Judged]] = {}
         self._taken: Final[dict[str, _Judged]] = {}
+        self.on_event: Callable[[EventItem], None] | None = None
+        """Gets the events at the inputs, also those that are only good as readings. Set it before entering."""
 
     async def __aenter__(self) -> Self:
         """Start following, and wait for the initial snapshot."""
@@ -302,7 +304,9 @@ class Inputs:
             self._index.watch(path, self._on_news)
             self._loading.add(path)
             on_item = partial(self._on_item, path)
-            self._unsubscribers[path] = self._follower.subscribe(path, on_item, config=self._config)
+            is_reading = self.on_event is not None
+            unsubscribe = self._follower.subscribe(path, on_item, config=self._config, is_reading=is_reading)
+            self._unsubscribers[path] = unsubscribe
 
     def _on_news(self, path: Path) -> None:
         self._judged.pop(path, None)
@@ -314,6 +318,8 @@ class Inputs:
         elif isinstance(item, Uptodate):
             self._loading.discard(path)
             self._progress.set()
+        elif isinstance(item, EventItem) and self.on_event is not None:
+            self.on_event(item)
         self._on_news(path)
 
     def _take(self, item: Change) -> None:

@@ -1,4 +1,4 @@
-"""The contract tests for three habits of real devices: they obey late, hang behind a gateway, and have idle states.
+"""The contract tests for habits of real devices: they obey late, hang behind a gateway, idle, and report in bursts.
 
 Run these checks like those of :mod:`.contract`. Each needs one more method of the bench.
 """
@@ -6,6 +6,8 @@ Run these checks like those of :mod:`.contract`. Each needs one more method of t
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from itertools import pairwise
 from typing import Any, Final, Protocol
 
 import anyio
@@ -27,7 +29,7 @@ from kvagents.framework.testing.contract import (
 )
 from kvagents.framework.testing.freshness import POLL_S, DeviceBench, _agrees, _is_distrusted_after
 from kvagents.framework.tree.reads import value_at, values_below
-from kvnode.client import Client, Outcome
+from kvnode.client import Change, Client, Outcome
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
 from kvnode.model.holds import DEVICE
@@ -37,6 +39,9 @@ from kvnode.model.sources import STATUS
 LATE_S: Final = 0.6
 QUIET_S: Final = 0.4
 """The time for which a check watches for something that must not happen."""
+BURST: Final = 4
+_HISTORY: Final = Path(("@", "history"))
+_LONG_AGO: Final = datetime(2000, 1, 1, tzinfo=UTC)
 
 
 class LateBench(OutputBench, Protocol):
@@ -61,6 +66,13 @@ class HealthyBench(Bench, Protocol):
 
     def normal_states(self) -> Iterator[str]:
         """Put the device into each of its normal states in turn, and yield its name."""
+
+
+class OnOffBench(Bench, Protocol):
+    """A bench whose input can be an on/off value. If it is polled or debounced, `report_s` is its shortest state."""
+
+    def on_off(self) -> Mapping[str, Any]:
+        """Return the attributes beside `good` with which each call of ``change`` turns the reading over."""
 
 
 async def _failures(bench: Bench, kv: Client) -> dict[Path, tuple[int, str]]:
@@ -136,6 +148,52 @@ async def healthy_device_has_no_error(bench: HealthyBench) -> None:
                 for state in bench.normal_states():
                     await _stays_without_errors(bench, kv, known, f"{state}, with {binding}")
 
+
+async def _turn_over(bench: OnOffBench, count: int) -> None:
+    for _ in range(count):
+        bench.change()
+        if pause_s := getattr(bench, "report_s", 0.0):
+            await anyio.sleep(pause_s)
+
+
+async def _await_changes(bench: OnOffBench, kv: Client, count: int | None = None) -> int:
+    """Wait until the reading has changed `count` times in all, and return how often it has."""
+    deadline = anyio.current_time() + _patience_s(bench)
+    while True:
+        async with kv.changes([bench.reading], _LONG_AGO) as items:
+            values = [item.value async for item in items if isinstance(item, Change)]
+        changes = sum(older != newer for older, newer in pairwise(values))
+        if count in (None, changes):
+            return changes
+        assert anyio.current_time() < deadline, f"{changes} of {count} changes were written: {values}"
+        await anyio.sleep(POLL_S)
+
+
+async def each_change_is_written(bench: OnOffBench) -> None:
+    """No change of an on/off input is merged with the next: not in a burst, and not while the node is away."""
+    bench.start_node()
+    async with _client(bench) as kv:
+        await kv.set(_HISTORY / bench.name, {"pattern": str(bench.reading), "versions": 1000})
+        async with _running(bench, **bench.on_off()):
+            with anyio.fail_after(_patience_s(bench)):
+                while not await _await_changes(bench, kv):  # some devices report nothing until they change
+                    await _turn_over(bench, 1)
+                    await anyio.sleep(QUIET_S)
+            await anyio.sleep(QUIET_S)
+            count = await _await_changes(bench, kv)
+            await _turn_over(bench, BURST)
+            await _await_changes(bench, kv, count + BURST)
+            if getattr(bench, "is_device", True):  # a service may need the node to report at all
+                await kv.set(_HISTORY / bench.name, {"pattern": str(bench.reading), "versions": 999})  # syncs the disk
+                bench.kill_node()
+                await _turn_over(bench, BURST)
+                await anyio.sleep(QUIET_S)
+                bench.start_node()
+                await _await_changes(bench, kv, count + 2 * BURST)
+
+
+ON_OFF_CONTRACT: Final[tuple[Check, ...]] = (each_change_is_written,)
+"""The checks for kinds with on/off inputs. They take an :class:`OnOffBench`."""
 
 LATE_CONTRACT: Final[tuple[Check, ...]] = (late_device_is_reported_truly,)
 """The checks for kinds whose devices may accept a write before they obey it. They take a :class:`LateBench`."""

@@ -15,7 +15,8 @@ from kvagents.framework.tree.takeover import STARTING_S, MissedEvents
 from kvnode.client import Change, Client, EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.lateness import may_act
+from kvnode.data.lateness import AGAIN, PROMPT_S, may_act
+from kvnode.model.hosts import echoed_tick
 
 
 class Replay:
@@ -91,13 +92,29 @@ class Replay:
         if self._missed is None or not topic.has_snapshot:
             return
         for subscriber in list(topic.subscribers):
-            if subscriber.is_reading and self._is_overwritten(event):
+            if subscriber.is_reading and self._is_outdated(event, self._missed):
                 continue
             if not subscriber.is_reading and not may_act(event.author):
                 continue
             is_due = self._missed.is_due(subscriber, event, is_reading=subscriber.is_reading)
             if is_due and self._missed.is_new_to(subscriber, subscriber.config, event):
-                subscriber.on_item(self.aged(event) if subscriber.is_reading else event)
+                subscriber.on_item(self._with_wait(event, self._missed) if subscriber.is_reading else event)
+
+    def _is_outdated(self, event: EventItem, missed: MissedEvents) -> bool:
+        """Return True if an event has been overwritten, and its subscriber has no use for it.
+
+        A kind that reads events puts them in order itself. It has read what was first sent before its absence.
+        """
+        if echoed_tick(event.author) is not None:
+            return False
+        was_sent_before = AGAIN in event.author and event.age >= missed.back_s + PROMPT_S  # the least delay of a mark
+        may_be_unread = self._unread_since is not None and not was_sent_before
+        return not may_be_unread and self._is_overwritten(event)
+
+    def _with_wait(self, event: EventItem, missed: MissedEvents) -> EventItem:
+        if not event.age:
+            return self.aged(event)
+        return msgspec.structs.replace(event, age=event.age + missed.kept_s(event, SYSTEM.steady()))
 
     def aged(self, event: EventItem) -> EventItem:
         """Add to an event's age the time for which a slow start has kept it."""

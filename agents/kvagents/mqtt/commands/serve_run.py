@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import gc
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path as FilePath
 from typing import Final
@@ -14,8 +15,9 @@ import anyio
 from kvagents.framework.running.late_key import run_with_key
 from kvagents.framework.running.server import Launch
 from kvagents.mqtt.io.listeners import Certificate, ListenAddress
-from kvagents.mqtt.io.serve import Options, Parts, serve
+from kvagents.mqtt.io.serve import CONNECTIONS, Options, serve
 from kvnode.client import Address
+from kvnode.data.system.descriptors import SPARE, raise_limit
 
 log: Final = logging.getLogger(__name__)
 
@@ -62,30 +64,8 @@ def prepared(
 
 
 async def _run(options: Options) -> None:
-    """Serve until cancelled, then until the broker is drained. An upgrade stops it just after the node's restart."""
-    serving = anyio.CancelScope(shield=True)
-    running: list[Parts] = []
-
-    async def serve_shielded() -> None:
-        try:
-            with serving:
-                await _serve(options, running.append)
-        finally:
-            running.clear()  # a broker that has failed hands nothing on
-
+    options = replace(options, max_files=raise_limit(CONNECTIONS * len(options.places) + SPARE))
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(serve_shielded)
-        try:
-            await anyio.sleep_forever()  # in this task, so that the cancellation reaches the caller
-        finally:
-            with anyio.CancelScope(shield=True):
-                for parts in running:
-                    await parts.drain()
-            serving.cancel()
-
-
-async def _serve(options: Options, on_parts: Callable[[Parts], None]) -> None:
-    async with anyio.create_task_group() as tasks:
-        addresses = await tasks.start(partial(serve, options, on_parts=on_parts))
+        addresses = await tasks.start(serve, options)
         log.info("listening", extra={"address": ", ".join(map(str, addresses)), "nodes": ", ".join(options.nodes)})
         gc.freeze()  # objects created during startup live forever, so the collector can skip them

@@ -112,12 +112,15 @@ async def listen(
     *,
     any_page: bool,
     on_dropped: Callable[[Drop], None],
+    on_full: Callable[[], None] = lambda: None,
 ) -> list[Listener]:
     """Open a listener for each place. Raises CannotServe."""
     listeners: list[Listener] = []
     try:
         for place in places:
-            listener: Listener = await TcpTransport().listen(place.address)
+            sockets = await TcpTransport().listen(place.address)
+            sockets.on_full = on_full
+            listener: Listener = sockets
             if place.tls or place.websocket:
                 listener = HandshakeWatch(listener, on_dropped)
             if place.tls:

@@ -47,6 +47,7 @@ NAMELESS: Final = "nameless"
 """Clients without an id of their own share a record."""
 UNEXPECTED_TLS: Final = "unexpected_tls"
 LOGIN_REFUSED: Final = "login_refused"
+TOO_MANY_CLIENTS: Final = "too_many_clients"
 CLIENT_DROPPED: Final = "client_dropped"
 MAX_DROPPED_CLIENTS: Final = 20
 """This many dropped clients get an error of their own. The others share one."""
@@ -101,6 +102,12 @@ class BrokerReporter:
         advice = "turn TLS off in the client, or give it a port of tls-listen"
         message = f"a client at {self._tls_host} uses TLS on a port without it: {advice}"
         self.problem(UNEXPECTED_TLS, UNEXPECTED_TLS, message, Severity.WARNING)
+
+    def no_room(self) -> None:
+        """Report that a new client cannot get in."""
+        advice = "raise the system's limit on its open files, as with LimitNOFILE, or disconnect some"
+        message = f"the broker has no room for more than its {len(self._broker.connections)} clients: {advice}"
+        self.problem(TOO_MANY_CLIENTS, TOO_MANY_CLIENTS, message)
 
     def dropped(self, drop: Drop) -> None:
         """Log a dropped client, and open an error if that repeats. Anyone can claim an id, so strangers share one."""

@@ -41,9 +41,9 @@ from .unsent_file import UnsentFile
 
 CONNECTIONS: Final = 10_000
 """Maximum number of concurrent clients per listener."""
+OWN_FILES: Final = 32
+"""If the system allows few open files, this many stay free for the node's socket and the broker's folder."""
 
-DRAIN_S: Final = 15.0
-"""How long a stop waits for the messages from an outage. They are handed on within ten seconds of the node's return."""
 STATISTICS_EVERY_S: Final = 10.0
 CLIENT_OPTIONS: Final = ClientOptions(write_without_disk=True, hands_over=EXACT, dates_events=True)
 
@@ -71,6 +71,15 @@ class Options:
     """Beside the users of the password file, admit clients that give no user name."""
     address: str = ""
     """The house's address, which moves between hosts."""
+    max_files: int | None = None
+    """The number of files that the process may open."""
+
+    @property
+    def max_clients(self) -> int:
+        """The number of concurrent clients per listener."""
+        if self.max_files is None:
+            return CONNECTIONS
+        return min(CONNECTIONS, max(self.max_files - OWN_FILES, self.max_files // 2))
 
     def login_policy(self) -> LoginPolicy:
         """Return who gets in, apart from what the files say."""
@@ -93,8 +102,7 @@ class Parts:
         )
         self.broker: Final = Broker(upstream, options.limits, _new_id, wants_login=wants_login)
         upstream.broker = self.broker
-        self._upstream: Final = upstream
-        self.outbox: Final = upstream.outbox
+        self.upstream: Final = upstream
         self.broker.on_denied = lambda client, why: self._problem(client, "not_authorized", why)
         self.broker.how_to_allow = how_to_allow
         self.server: Final = Server(self.broker, clock, login)
@@ -115,7 +123,7 @@ class Parts:
     def cluster_users(self, own: OwnLogins, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
         users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed, own)
-        self._upstream.admission.roles = users
+        self.upstream.admission.roles = users
         if now:
             users.take_over()
         return users
@@ -138,24 +146,11 @@ class Parts:
             self.server.flush()
             await anyio.sleep(until_next(STATISTICS_EVERY_S))
 
-    async def drain(self) -> None:
-        """Wait until a node that is back has the messages from its outage, or for :data:`DRAIN_S`."""
-        if not self._upstream.is_drained:
-            drained = anyio.Event()
-            self._upstream.on_drained = drained.set
-            with anyio.move_on_after(DRAIN_S):
-                await drained.wait()
-
     def _problem(self, client: str, code: str, message: str) -> None:
         self.report.problem(client, code, message)
 
 
-async def serve(
-    options: Options,
-    *,
-    on_parts: Callable[[Parts], None] = lambda parts: None,
-    task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED,
-) -> None:
+async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED) -> None:
     """Run a broker until cancelled. Signals `task_status` once it listens. Raises CannotServe."""
     logins = OwnLogins(options.login_policy(), options.users, options.acl)
     await logins.load()
@@ -173,7 +168,11 @@ async def serve(
     has_passwords = (options.cluster_users or options.users is not None) and not options.anonymous
     async with AsyncExitStack() as stack:
         listeners = await listen(
-            options.places, context, any_page=has_passwords, on_dropped=lambda drop: parts.report.dropped(drop)
+            options.places,
+            context,
+            any_page=has_passwords,
+            on_dropped=lambda drop: parts.report.dropped(drop),
+            on_full=lambda: parts.report.no_room(),
         )
         for listener in listeners:
             stack.push_async_callback(_shielded, listener.aclose)
@@ -182,7 +181,6 @@ async def serve(
             connect(options.nodes, author="mqtt", patient=True, identity=identity, options=CLIENT_OPTIONS)
         )
         parts = Parts(options, kv, login, wants_login=wants_login)
-        on_parts(parts)
         parts.broker.acl = logins if options.acl else None
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:
@@ -192,7 +190,7 @@ async def serve(
                 )
                 await _load(keeper, options.data)
                 tasks.start_soon(keeper.run)
-                unsent = UnsentFile(options.data, parts.outbox)
+                unsent = UnsentFile(options.data, parts.upstream)
                 await unsent.load()
                 tasks.start_soon(unsent.run)
             logins.watch_over(parts.server)
@@ -210,7 +208,7 @@ async def serve(
             tasks.start_soon(parts.publish_statistics)
             tasks.start_soon(report_health, kv)
             tasks.start_soon(parts.report.run, kv, options.name, _places(options, own))
-            tasks.start_soon(parts.server.run, listeners, CONNECTIONS, parts.link.loaded)
+            tasks.start_soon(parts.server.run, listeners, options.max_clients, parts.link.loaded)
             task_status.started([listener.address for listener in listeners])
 
 

@@ -24,11 +24,13 @@ R9  After a pause of more than 5 s, a broker closes all connections unread, beca
     what the clients have published elsewhere since. After a shorter pause it reads the tree first.
 R10 Sessions stay on their host. After a restart, stored sessions receive the retained messages that they missed.
 R11 Brokers end the conflicts in their own entries, and at the topics of wills, by writing the visible version again.
-R12 While the node is stalled or unreachable, live messages are acknowledged and kept. They are handed on with their
-    delay, which a held retained message names too. After 60 s, a message is only good as a reading: other brokers do
+R12 While the node is stalled or unreachable, live messages are acknowledged and kept, on disk too. They are handed on
+    with their delay, as are held retained messages. After 60 s, a message is only good as a reading: other brokers do
     not deliver it, and a command below ``kv/`` is refused. The topics of messages that were lost are recorded.
 R13 The same holds for a message whose expiry interval has passed. A live message has that interval in its author, and
     a retained one as a lease, whose end no subscriber hears of. A will's interval begins when it is published.
+R14 A retained message that another one follows within 60 s is also sent as an event that is only good as a reading,
+    unless just a measured number has changed. From these *copies*, an agent that was away gets each change in order.
 
 Each of R1 to R11 is needed: without it, some history of kills, partitions, pauses and roaming clients leaves an
 online device shown as offline, or vice versa. ``tests/agents/mqtt/histories.py`` runs such histories.

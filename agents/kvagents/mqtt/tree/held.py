@@ -11,6 +11,8 @@ from .presence import Present
 MOST_WAITING: Final = 10_000
 """Maximum number of topics whose retained message is held."""
 MOST_WAITING_BYTES: Final = 32 << 20
+MOST_CHANGES: Final = 1_000
+"""Maximum number of on/off values below ``kv/`` that wait ahead of a held one."""
 
 
 class IncomingMessage(NamedTuple):
@@ -21,8 +23,13 @@ class IncomingMessage(NamedTuple):
     present: Present | None
     answer: Answer | None
     received_at: float
+    number: int = 0
+    """Its place in the order of arrival."""
     served: frozenset[Session] = frozenset()
     """The sessions that got it ahead of a live message, while it was held."""
+    author: str = ""
+    replaces: str | None = None
+    """These two are set for a message of an earlier run; see :class:`~.restored.StoredMessage`."""
 
     @property
     def size(self) -> int:
@@ -35,13 +42,27 @@ class HeldMessages:
 
     def __init__(self) -> None:
         self.items: dict[str, IncomingMessage] = {}
+        self.changes: Final[list[IncomingMessage]] = []
+        """The on/off values that held messages have replaced, the oldest first."""
         self._overtaken: set[str] = set()
         self._bytes = 0
+
+    def set_aside(self, topic: str) -> IncomingMessage | None:
+        """Move a topic's held message to :attr:`changes`. Return one that has been dropped to make room."""
+        self.changes.append(self.items[topic]._replace(answer=None))
+        self.supersede(topic)
+        return self.changes.pop(0) if len(self.changes) > MOST_CHANGES else None
+
+    def take_changes(self, topic: str) -> list[IncomingMessage]:
+        """Remove and return a topic's part of :attr:`changes`."""
+        taken = [item for item in self.changes if item.message.topic == topic]
+        self.changes[:] = [item for item in self.changes if item.message.topic != topic]
+        return taken
 
     def add(self, item: IncomingMessage) -> bool:
         """Hold a message. Return False if there is no room."""
         held = self.items.get(item.message.topic)
-        if held is not None and held.received_at > item.received_at:  # the older one has come back from the node
+        if held is not None and held.number > item.number:  # the older one has come back from the node
             if item.answer is not None:
                 item.answer(0)
             return True

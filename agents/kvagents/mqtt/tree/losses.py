@@ -101,7 +101,7 @@ class Losses:
         for topic, lost_at in written.items():
             if self.unrecorded[topic] == lost_at:
                 del self.unrecorded[topic]
-        example = next(iter(written))[:200]
+        example = next(iter(written))[:200] or "some topics"
         where = example if len(written) == 1 else f"{example} and other topics"
-        cause = "too many were waiting for the node, or the broker stopped before the node was back"
+        cause = "too many were waiting for the node, or the broker could not keep them across its restart"
         self._problem(MESSAGES_LOST, MESSAGES_LOST, f"messages to {where} are lost: {cause}")

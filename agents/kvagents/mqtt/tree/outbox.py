@@ -6,22 +6,24 @@ the node       a new message                                     the backlog
 answers        is sent, and acknowledged with the node's answer  is empty
 is stalled     is acknowledged, and joins the backlog            is sent once the node has answered
 is away        the same                                          gets the unconfirmed messages
-has returned   is sent, behind the backlog of its topic          is sent after :data:`RETURN_S`
+has returned   is sent, behind the backlog                       is sent at once
 =============  ================================================  =========================================
 
 The node takes events in order, so an answer confirms all earlier ones too. Messages with QoS 0 are *posted*: they get
-no answer of their own, and are confirmed together after :data:`CONFIRM_S`.
+no answer of their own, and are confirmed together after :data:`CONFIRM_S`. The node keeps what it gets late for the
+clients and peers that have yet to reconnect.
 """
 
 from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
 from kvagents.mqtt.codec import Reason
+from kvagents.mqtt.session import Message
 from kvnode.client import KvError, Unavailable
 from kvnode.core.path import Path
 from kvnode.data.lateness import PROMPT_S, delayed, expiring, repeated
@@ -29,17 +31,17 @@ from kvnode.data.lateness import PROMPT_S, delayed, expiring, repeated
 from .admission import Admission
 from .authors import event_marks
 from .backlog import Backlog, LiveMessage
+from .copies import may_differ_in_state
 from .held import IncomingMessage
 from .losses import Losses
 from .node import Node, Posting, WriteResult
+from .restored import Unsent
 from .state import BrokerState
 
 STALL_S: Final = 2.0
 """A node that owes an answer for this long is stalled."""
 CONFIRM_S: Final = 3.0
 """Asking for a confirmation costs about as much as a message. Unconfirmed ones are repeated if the node stops."""
-RETURN_S: Final = 6.0
-"""The time in which a node's other clients and its peers reconnect. They would miss the events that are sent sooner."""
 MAX_POSTED: Final = 1_000
 """With this many unconfirmed messages, the next one asks for an answer."""
 MAX_POSTED_BYTES: Final = 1 << 20
@@ -60,17 +62,17 @@ class LiveOutbox:
         self.in_flight = 0
         """The number of messages on their way. It is 0 while the node is stalled, so that no publisher waits."""
         self.in_flight_bytes = 0
-        self._received_count = 0
         self._sent_count = 0
         self._is_stalled = False
         self._silent_since = math.inf
         """The first tick at which the node has owed an answer, and since which it has given none."""
-        self._hand_on_at = -math.inf
+        self.on_kept: Callable[[], None] = lambda: None
+        """Called when a message has begun to wait for the node."""
 
-    def send(self, item: IncomingMessage, path: Path, value: Any, size: int) -> None:
+    def send(self, item: IncomingMessage, path: Path, value: Any, size: int, *, may_have_arrived: bool = False) -> None:
         """Send a message, or keep it until the node is back."""
-        self._received_count += 1
-        message = LiveMessage(item, path, value, size, self._received_count)
+        author = item.author or self._admission.author(item.user)
+        message = LiveMessage(item, path, value, size, author, may_have_arrived=may_have_arrived)
         node = self._state.node
         if node is None or self._is_stalled:
             self._keep([message])
@@ -87,7 +89,7 @@ class LiveOutbox:
 
     def _transmit(self, node: Node, message: LiveMessage) -> None:
         item = message.item
-        author = self._admission.author(item.user) + event_marks(item.message)
+        author = message.author + event_marks(item.message)
         delay_s = self._state.broker.now - item.received_at
         is_overdue = False
         if (expires := item.message.expires) is not None:
@@ -103,7 +105,9 @@ class LiveOutbox:
         if not self._is_stalled:
             self.in_flight += 1
             self.in_flight_bytes += message.size
-        may_post = item.answer is None and self.in_flight < MAX_POSTED and self.in_flight_bytes < MAX_POSTED_BYTES
+        has_room = self.in_flight < MAX_POSTED and self.in_flight_bytes < MAX_POSTED_BYTES
+        has_waited = message.is_acknowledged or message.may_have_arrived
+        may_post = item.answer is None and not has_waited and has_room
         if may_post and self.posting is not None:
             message.is_posted = self.posting.post(message.path, message.value, author, partial(self._on_refusal, item))
         if not message.is_posted:
@@ -153,10 +157,14 @@ class LiveOutbox:
 
     # -- outages -----------------------------------------------------------------------------------------------
 
-    def node_connected(self, now: float) -> None:
+    def node_connected(self, node: Node) -> None:
         """Handle a new connection to the node."""
         self._is_stalled = False
-        self._hand_on_at = now + RETURN_S
+        self._hand_on_all(node)
+
+    def _hand_on_all(self, node: Node) -> None:
+        for message in self.backlog.pop_all():
+            self._transmit(node, message)
 
     def node_lost(self) -> None:
         """Handle the loss of the node."""
@@ -179,27 +187,38 @@ class LiveOutbox:
         self.in_flight_bytes = 0
         for message in unconfirmed:
             _acknowledge(message)
+        self.on_kept()
 
     def _keep(self, messages: Iterable[LiveMessage]) -> None:
         for message in messages:
             _acknowledge(message)
             for dropped in self.backlog.add(message):
-                self.losses.note(dropped.item.message.topic, dropped.item.received_at)
+                if not self._is_merged(dropped.item.message):
+                    self.losses.note(dropped.item.message.topic, dropped.item.received_at)
+        self.on_kept()
+
+    def _is_merged(self, dropped: Message) -> bool:
+        """Return True for the copy of a retained reading. Only the newest of those is owed (R4)."""
+        queue = self.backlog.topics.get(dropped.topic)
+        if not dropped.retain or queue is None:
+            return False
+        return not may_differ_in_state(dropped.payload, queue[0].item.message.payload)
 
     @property
     def is_stalled(self) -> bool:
         """True while the node is away, or owes an answer for too long."""
         return self._is_stalled
 
-    def endangered_topics(self) -> set[str]:
-        """Return the topics at which a loss would go unrecorded if the broker ended now."""
-        topics = {*self.backlog.topics, *self.losses.unrecorded, *self._state.held.items}
-        if self._is_stalled:
-            topics.update(message.item.message.topic for message in self._on_the_way)
-        return topics
+    def unsent(self) -> Iterator[Unsent]:
+        """Yield the messages that have had to wait, until the node has confirmed them."""
+        for message in self._on_the_way:
+            if message.is_acknowledged:
+                yield Unsent(message.item, message.author, value=message.value, may_have_arrived=True)
+        for message in self.backlog:
+            yield Unsent(message.item, message.author, value=message.value, may_have_arrived=message.may_have_arrived)
 
     def tick(self, now: float) -> None:
-        """Notice a stall, have posted messages confirmed, and hand on the backlog when it is time."""
+        """Notice a stall, have posted messages confirmed, and hand on the backlog after a stall."""
         node = self._state.node
         if node is None:
             return
@@ -212,9 +231,7 @@ class LiveOutbox:
         if self._is_stalled:
             return
         self.losses.write(node, now)
-        if now >= self._hand_on_at:
-            for message in self.backlog.pop_all():
-                self._transmit(node, message)
+        self._hand_on_all(node)
 
     def _expect_answer(self, now: float) -> None:
         """Begin to wait for the node, if it owes an answer or the posted messages are due for one."""

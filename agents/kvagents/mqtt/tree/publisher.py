@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ from kvnode.data.lateness import TOO_LATE_S, delayed, repeated
 
 from .admission import Admission, Denied
 from .authors import deletion_marks
+from .copies import Copies
 from .held import IncomingMessage
 from .lanes import Sent
 from .large import LARGEST_VALUE, PARTS
@@ -22,6 +24,7 @@ from .outbox import LiveOutbox
 from .paths import how_to_allow, path_of
 from .presence import Present
 from .records import event_value
+from .restored import StoredMessage, Unsent
 from .state import BrokerState
 from .wills import Wills
 
@@ -40,6 +43,8 @@ class Publisher:
         self._admission: Final = admission
         self._outbox: Final = outbox
         self.wills: Final = Wills(state, publish=self._publish_will, problem=admission.problem)
+        self._copies: Final = Copies()
+        self._received_count = 0
         self._write_count = 0
         self.in_flight = 0
         """The number of retained messages that the node has yet to answer."""
@@ -51,11 +56,14 @@ class Publisher:
         if message.topic in presence.orphans or message.topic in self._held.items:
             self._publish_older(message, connection.user)
         present = presence.clients.get(message.source)
-        self._route(IncomingMessage(message, connection.user, present, answer, self._state.broker.now))
+        now = self._state.broker.now
+        self._received_count += 1
+        self._route(IncomingMessage(message, connection.user, present, answer, now, self._received_count))
 
     def _publish_will(self, will: Message) -> None:
         now = self._state.broker.now
-        self._route(IncomingMessage(will.published(now), "", None, None, now))
+        self._received_count += 1
+        self._route(IncomingMessage(will.published(now), "", None, None, now, self._received_count))
 
     def _publish_older(self, message: Message, user: str) -> None:
         """Publish the old wills (R7) and the sender's own held message (R5), which a message must not overtake."""
@@ -114,10 +122,35 @@ class Publisher:
             value = typed.value(path, message.payload)
             self._admission.check_rights(item, [Put(path, value)])
             self._send_live(item, path, value)
-        elif is_typed or message.retain:
+        elif is_typed:
+            self._keep_held_change(message, path)
+            self._retain(item, path)
+        elif message.retain:
+            if (copied := self._copies.before_retained(item)) is not None:
+                self._send_copy(copied, path)
             self._retain(item, path)
         else:
+            if message.topic in self._copies.last and (copied := self._copies.before_live(message.topic)):
+                self._send_copy(copied, path)
             self._send_live(item, path, event_value(message))
+
+    def _send_copy(self, item: IncomingMessage, path: Path) -> None:
+        """Send a retained message as an event that is only good as a reading (R14)."""
+        self._outbox.send(item._replace(answer=None), path, event_value(item.message), item.size, may_have_arrived=True)
+
+    def _keep_held_change(self, newer: Message, path: Path) -> None:
+        """Keep a held on/off value below ``kv/`` from being replaced. Of commands, only the newest counts."""
+        held = self._held.items.get(newer.topic)
+        if held is None or held.message.payload == newer.payload:
+            return
+        writes = self._view.writes(held.message, path)
+        is_on_off = any(isinstance(write, Put) and isinstance(write.value, bool) for write in writes)
+        if is_on_off and not self._view.typed.is_command(path, writes):
+            self._set_aside(newer.topic)
+
+    def _set_aside(self, topic: str) -> None:
+        if (dropped := self._held.set_aside(topic)) is not None:
+            self._outbox.losses.note(dropped.message.topic, dropped.received_at)
 
     def _send_live(self, item: IncomingMessage, path: Path, value: Any) -> None:
         """Deliver a live message locally, then send it as an event (R1)."""
@@ -156,7 +189,13 @@ class Publisher:
             self._send_live(item, path, event_value(message))
 
     def _write(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
-        """Write a message to the tree. Raises Denied or ValueError."""
+        """Write a message to the tree, after the on/off values that it has replaced. Raises Denied or ValueError."""
+        if self._held.changes:
+            for older in self._held.take_changes(item.message.topic):
+                self._write_one(older, path, guard)
+        self._write_one(item, path, guard)
+
+    def _write_one(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
         node = self._state.node
         assert node is not None
         message = item.message
@@ -166,7 +205,8 @@ class Publisher:
         name = f"{self._state.run}-{self._write_count}"
         writes = self._view.writes(message, path, name, after=self._lanes.last_sent(message.topic))
         if message.topic.startswith(TYPED):
-            self._admission.check_rights(item, writes)
+            if item.replaces is None:  # or an earlier run has checked them
+                self._admission.check_rights(item, writes)
             if (is_overdue or delay_s >= TOO_LATE_S) and self._view.typed.is_command(path, writes):
                 why = f"it is a command, and has waited {delay_s:.0f} s for the node"
                 self._admission.refuse(item, Reason.IMPLEMENTATION_ERROR, why)
@@ -181,7 +221,7 @@ class Publisher:
         sent = self._lanes.sent(message, last, source)
         sent.served = item.served
         mark = repeated if is_overdue else delayed
-        author = mark(self._admission.author(item.user), delay_s)
+        author = mark(item.author or self._admission.author(item.user), delay_s)
         if not message.payload:
             author += deletion_marks(message)
         self.in_flight += 1
@@ -206,12 +246,58 @@ class Publisher:
         if not self._held.add(item):
             self._outbox.losses.note(item.message.topic, item.received_at)
             self._admission.refuse(item, Reason.QUOTA_EXCEEDED, "too many messages are waiting for the node")
+        self._outbox.on_kept()
+
+    def unsent(self) -> Iterator[Unsent]:
+        """Yield the held messages. A will is left out, since its entry in the tree stands for it."""
+        for item in (*self._held.changes, *self._held.items.values()):
+            if item.replaces is not None:
+                yield Unsent(item, item.author, is_write=True, replaces=item.replaces)
+            elif item.present is not None:
+                replaces = str(self._view.dots.get(item.message.topic, ""))
+                yield Unsent(item, self._admission.author(item.user), is_write=True, replaces=replaces)
+
+    def restore(self, stored: StoredMessage, received_at: float) -> None:
+        """Take the next message that an earlier run has left. Raises ValueError."""
+        self._received_count += 1
+        item = stored.item(received_at, self._received_count)
+        path = path_of(stored.topic)
+        if not stored.is_write:
+            if not stored.retain:
+                self._copies.before_live(stored.topic)  # its copy was restored before it
+            self._outbox.send(item, path, stored.value, item.size, may_have_arrived=stored.may_have_arrived)
+            return
+        if stored.topic in self._held.items:
+            self._set_aside(stored.topic)
+        elif not stored.topic.startswith(TYPED):
+            self._copies.before_retained(item)
+        self._hold(item)
+
+    def forget_old(self, now: float) -> None:
+        """Forget the retained messages that need no copy any longer."""
+        if not self._outbox.is_stalled and not self.in_flight:
+            self._copies.forget_old(now)
+
+    def _is_outdated(self, restored: IncomingMessage) -> bool:
+        """Return True if an earlier run's message finds another entry than it did. It is lost then, unless equal."""
+        topic = restored.message.topic
+        present = self._view.index.get(topic)
+        if present is None or str(self._view.dots.get(topic, "")) == restored.replaces:
+            return False
+        if present.payload != restored.message.payload:
+            self._outbox.losses.note(topic, restored.received_at)
+        return True
 
     def write_held(self) -> None:
         """Write held messages, unless their client has since been elsewhere and may have sent newer ones."""
+        demand = self._state.demand
+        if not demand.has_values and any(topic.startswith(TYPED) for topic in self._held.items):
+            demand.use(TYPED.rstrip("/"), can_wait=True)
+            return
         for item, is_overtaken in self._held.release():
             guard = self._guard(item.message.source, item.present, is_overtaken)
-            if guard is None:
+            if guard is None or (item.replaces is not None and self._is_outdated(item)):
+                self._held.take_changes(item.message.topic)
                 if item.answer is not None:
                     item.answer(DROPPED)
                 continue

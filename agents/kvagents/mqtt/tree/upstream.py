@@ -30,6 +30,7 @@ from .outbox import LiveOutbox
 from .presence import BEAT_S, BROKERS, GRACE_S, WILLS
 from .publisher import Publisher
 from .registrations import Registrations
+from .restored import StoredMessage, Unsent
 from .state import BrokerState
 from .view import RETAINED, TreeView
 from .wills import Problem
@@ -76,8 +77,6 @@ class TreeUpstream:
         self._active_at = now
         self._reading_until = now
         self._points_judged_at = -BEAT_S
-        self.on_drained: Callable[[], None] | None = None
-        """Called at each tick at which the broker :attr:`is_drained`."""
 
     @property
     def broker(self) -> Broker:
@@ -139,7 +138,8 @@ class TreeUpstream:
         state.following_since = now
         self._are_clients_reviewed = False
         self.presence.restarted(now)
-        self.outbox.node_connected(now)
+        self.broker.now = now
+        self.outbox.node_connected(node)
 
     def node_lost(self) -> None:
         """Handle the loss of the node."""
@@ -147,11 +147,13 @@ class TreeUpstream:
         self.outbox.node_lost()
         self.demand.release()
 
-    @property
-    def is_drained(self) -> bool:
-        """False while messages from an outage have yet to be handed to a node that is back."""
-        has_node = self._state.node is not None and not self.outbox.is_stalled
-        return not (has_node and (self.outbox.backlog.topics or self._state.held.items))
+    def unsent(self) -> list[Unsent]:
+        """Return the messages that wait for the node."""
+        return [*self.outbox.unsent(), *self._publisher.unsent()]
+
+    def restore(self, message: StoredMessage, received_at: float) -> None:
+        """Take the next of the :meth:`unsent` messages of an earlier run. Raises ValueError."""
+        self._publisher.restore(message, received_at)
 
     def apply(self, items: Sequence[Any]) -> None:
         """Process updates from :meth:`kvnode.client.Client.follow`."""
@@ -208,8 +210,6 @@ class TreeUpstream:
         """Run the timers."""
         state = self._state
         self._active_at = now
-        if self.on_drained is not None and self.is_drained:  # first, so that the last messages have had a tick to leave
-            self.on_drained()
         state.lanes.tick(now)
         self._deliveries.deliver_delayed_wills(now)
         self.outbox.tick(now)
@@ -230,6 +230,7 @@ class TreeUpstream:
         self._registrations.send_heartbeat(node, now, self.is_metered)
         if followed_s > GRACE_S:
             self._publisher.write_held()
+            self._publisher.forget_old(now)
             self._registrations.write_goodbyes(node)
         self._registrations.publish_wills()
         self._publisher.wills.of_dead_brokers(node, now)

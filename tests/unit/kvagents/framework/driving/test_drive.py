@@ -392,9 +392,11 @@ async def test_readings_are_converted_filtered_and_have_a_source():
         await anyio.sleep(0.1)
         assert kv.at(ERROR)["resolved"] is not None
         kv.away = True
-        await pump.feed.take(20)
+        await anyio.sleep(0.1)
+        with anyio.fail_after(1):  # the poll goes on, so that it misses no change of another input
+            await pump.feed.take(20)
         kv.away = False
-        await pump.feed.take(20)
+        await anyio.sleep(5)
         assert kv.at("level") == 10.0
         kv.put("agent.pump.t", {})
         await anyio.sleep(0.5)

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any
 
 import anyio
 import pytest
 
-from kvagents.framework.tree.writer import Writer, write_all
+from kvagents.framework.tree.writer import MOST_CHANGES, Writer, write_all
 from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import until_next
+from kvnode.data.lateness import delay_of
 from tests.support.virtual_node import VirtualNode, on_trio
 
 __all__ = ["on_trio"]
@@ -197,3 +199,47 @@ async def test_only_a_value_that_the_tree_has_is_skipped():
             writer.tell(Path(("a",)), value, if_changed=True)
             await anyio.sleep(1)
         assert ([write[-1] for write in kv.writes], writer.waiting) == ([1, 2], 0)
+
+
+async def test_changes_of_on_off_readings_keep_their_order_and_their_time():
+    kv = VirtualNode()
+    door, motion = Path(("door",)), Path(("motion",))
+    reports = [(door, True), (door, False), (motion, True), (door, True)]
+    async with running(kv) as writer:
+        for path in (door, motion):
+            writer.tell(path, False, lazy=True)
+        await anyio.sleep(5)
+        kv.writes.clear()
+        kv.away = True
+        for path, value in reports:
+            writer.tell(path, value, lazy=True, author="bus")
+            writer.tell(path, value, lazy=True, author="bus")
+        await anyio.sleep(100)
+        kv.away = False
+        await anyio.sleep(10)
+        assert (kv.writes, writer.waiting) == (reports, 0)
+        assert delay_of((await kv.get(door)).author) >= 100
+
+
+@pytest.mark.slow
+async def test_a_chattering_contact_overflows_alone():
+    kv, overflows = VirtualNode(), []
+    async with running(kv) as writer:
+        kv.away = True
+        for name, count in [("leak", 4), ("loose", 1500)]:
+            for number in range(count):
+                writer.tell(Path((name,)), number % 2 == 0, lazy=True, overflowed=partial(overflows.append, name))
+        assert writer.waiting <= MOST_CHANGES + 2
+        kv.away = False
+        await anyio.sleep(60)
+    assert (kv.written("leak"), kv.at("loose"), set(overflows)) == ([True, False] * 2, False, {"loose"})
+
+
+async def test_a_shutdown_writes_the_changes_that_wait():
+    kv = VirtualNode()
+    async with kv.connect() as client:
+        writer = Writer(client)
+        for value in (True, False):
+            writer.tell(Path(("leak",)), value, lazy=True)
+        await writer.write_changes(client)
+    assert kv.written("leak") == [True, False]
