@@ -122,7 +122,7 @@ def test_a_week_does_not_leave_its_heater_on(edit, seconds):
         within {seconds} s expect real home.out = false
         for 3 min expect real home.out = false
         """,
-        more='entry @.about.home.times {kind: week}\nentry home.times "mon-sun 11:00 on, 12:02 off, 12:03 on, 13:00 off"',
+        more="entry @.about.home.times {kind: week}\nentry home.times mon 11:00 on, 12:02 off, 12:03 on, 13:00 off",
     )
 
 
@@ -262,6 +262,15 @@ def test_a_device_gets_its_last_value_before_it_loses_its_output(loss, out, rule
     expectation = f"expect real {old} = {value}"
     journal = live(rule, f"{deed}\n{loss}\nwithin 3 s {expectation}\nfor 9 s {expectation}", out=out)
     assert any("stays on at the old address" in line for line in warnings(journal)) == (value == "true")
+
+
+def test_a_step_with_a_rest_value_stays_one_step():
+    journal = live(
+        "while: temp < 20, do: {home.out.brightness: 20}, else: {home.out: false, home.out.brightness: 60}",
+        "turn home.temp 30\nrun 20 s\nexpect real home.out = false",
+        out="relay home.out on bus {kind: light}\nsetpoint home.out.brightness on bus {kind: brightness}",
+    )
+    assert [write.value for write in journal.channels["home.out.brightness"].writes] == [20]
 
 
 def test_an_edit_that_keeps_the_address_switches_nothing_and_nor_does_a_stop():

@@ -373,9 +373,7 @@ async def carries_out_a_command_given_while_it_restarts(bench: OutputBench) -> N
         for command in bench.commands:
             await kv.set(src, command)
             async with _running(bench, **bench.output):
-                with anyio.fail_after(_patience_s(bench)):
-                    while bench.obeyed() != command:  # noqa: ASYNC110  # the device can only be polled
-                        await anyio.sleep(0.02)
+                await _until_obeyed(bench, command)
 
 
 async def withdraws_a_point_that_it_no_longer_has(bench: Bench) -> None:
@@ -424,9 +422,7 @@ async def is_commanded_by_the_path_of_its_point(bench: OutputBench) -> None:
         for command in bench.commands:
             result = await kv.command(point, command, timeout=_patience_s(bench))
             assert result.is_carried_out, result
-            with anyio.fail_after(_patience_s(bench)):
-                while bench.obeyed() != command:  # noqa: ASYNC110  # the device can only be polled
-                    await anyio.sleep(0.02)
+            await _until_obeyed(bench, command)
         await _until(bench, kv, point, lambda value: value == bench.commands[-1])
         await _quality(bench, kv, Quality.FRESH, path=point)
         result = await kv.command(point, {"no": ["such", "value"]}, timeout=_patience_s(bench))
@@ -463,6 +459,24 @@ async def sends_nothing_old_when_it_is_configured_again(bench: OutputBench) -> N
         assert (await kv.get(_below(COMMANDS, bench) / src)).value["dot"] == dot, "it would be carried out again"
         assert str((await kv.get(src)).dot) == dot
         assert (await kv.command(point, bench.commands[1], timeout=_patience_s(bench))).is_carried_out
+
+
+async def sends_the_fail_safe_value_before_it_lets_go(bench: OutputBench) -> None:
+    """A device whose entry is deleted gets its ``fail_safe`` value, since nothing could set it afterwards."""
+    bench.start_node()
+    command, fail_safe = bench.commands[:2]
+    async with _running(bench, **bench.output, fail_safe=fail_safe), _client(bench) as kv:
+        point = await _commanded_point(bench, kv)
+        assert (await kv.command(point, command, timeout=_patience_s(bench))).is_carried_out
+        await _until_obeyed(bench, command)
+        await kv.batch([Del(path) for path in await values_below(kv, _below(ROOT, bench))])
+        await _until_obeyed(bench, fail_safe)
+
+
+async def _until_obeyed(bench: OutputBench, command: Any) -> None:
+    with anyio.fail_after(_patience_s(bench)):
+        while bench.obeyed() != command:  # noqa: ASYNC110  # the device can only be polled
+            await anyio.sleep(0.02)
 
 
 async def switches_nothing_in_a_trial(bench: OutputBench) -> None:
@@ -515,6 +529,7 @@ OUTPUT_CONTRACT: Final[tuple[Check, ...]] = (
     declares_an_output_before_it_reaches_the_device,
     is_commanded_by_the_path_of_its_point,
     sends_nothing_old_when_it_is_configured_again,
+    sends_the_fail_safe_value_before_it_lets_go,
     switches_nothing_in_a_trial,
 )
 """Further checks for kinds with outputs. They take an :class:`OutputBench`."""

@@ -9,7 +9,7 @@ from kvagents.rules.parsing.rule import Earlier, Rule, Step, Write
 from kvnode.core.path import Path
 
 ALARMS: Final = ("leak", "flood", "smoke", "problem")
-"""The kinds and names of sensors that can fall silent while the danger remains. Gas and carbon monoxide are a ``problem``."""
+"""The kinds and names of sensors that can fall silent while the danger remains. Gas is a ``problem``."""
 
 
 def ends_of_holds(rule: Rule) -> Iterator[str]:

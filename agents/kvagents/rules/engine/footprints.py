@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
 from datetime import datetime
-from typing import Any
+from functools import partial
+from typing import Any, Final
 
 from kvagents.framework import is_number
 from kvagents.rules.arbitration.outputs import Outputs
@@ -16,8 +17,11 @@ from kvagents.rules.model.footprint import Setting, Undone, is_level
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import State
 from kvagents.rules.parsing.rule import Earlier, Write
+from kvnode.core.limits import Limits
 from kvnode.core.path import Path
-from kvnode.model.holds import with_rest
+from kvnode.model.holds import with_rest, with_rests
+
+_MAX_AUTHOR_BYTES: Final = Limits().max_author_bytes
 
 
 def on_start(running: Running, clause: str) -> None:
@@ -94,19 +98,27 @@ def on_retired(state: State, ends: Mapping[Path, Setting]) -> None:
         state.footprint[path].value = state.footprint[path].end = ends[path].end
 
 
-def with_rest_marks(running: Running, act: Act) -> None:
-    """Tell the devices' agents how to end these writes, where :func:`rest_after` would conclude otherwise."""
-    state = running.state
-    for writes in running.rule.devices.values():
-        for write in writes:
-            if write.command == write.path or write.is_action or write.command not in act.authors:
-                continue
-            rest = _rest(running, write, act.writes[write.command], state.footprint.get(write.path))
-            if rest is not None:
-                act.authors[write.command] = with_rest(act.authors[write.command], rest)
+def add_rest_marks(running: Running, act: Act) -> None:
+    """Tell the devices' agents how to end these writes, where ``holds.rest_after`` would conclude otherwise.
+
+    All writes get the same mark, or a step would fall apart into several batches. One that is too long is left out.
+    """
+    rests = {}
+    for write in running.rule.writes:
+        if write.command in act.authors and write.command != write.path and not write.is_action:
+            rests[write.command] = _rest(running, write, act.writes[write.command])
+    named = {command: rest for command, rest in rests.items() if rest is not None}
+    if not named:
+        return
+    is_uniform = len(named) == len(act.authors) and len(set(named.values())) == 1
+    mark = partial(with_rest, value=next(iter(named.values()))) if is_uniform else partial(with_rests, rests=named)
+    authors = {command: mark(author) for command, author in act.authors.items()}
+    if all(len(author.encode()) <= _MAX_AUTHOR_BYTES for author in authors.values()):
+        act.authors = authors
 
 
-def _rest(running: Running, write: Write, value: Any, setting: Setting | None) -> Any:
+def _rest(running: Running, write: Write, value: Any) -> Any:
+    setting = running.state.footprint.get(write.path)
     if write.switches_on(value) and _gives_back(running, write):
         return value
     if setting is None or isinstance(value, bool):

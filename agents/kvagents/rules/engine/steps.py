@@ -60,7 +60,7 @@ class Steps:
             is_repeatable = rule.is_idempotent and not rule.moves_doors
             act.may_precede_state = is_repeatable and is_sole_writer and are_wishes
             self._facts.own_writes.share(rule, act.writes, now)
-            footprints.with_rest_marks(running, act)
+            footprints.add_rest_marks(running, act)
         return list(acts.values())
 
     def start(

@@ -213,7 +213,7 @@ class Succession:
         idle = [(path, state) for path, state in states.items() if path not in self._rules]
         gone = [(path, state) for path, state in idle if path not in self._config] + self._displaced
         just_left = [state for path, state in idle if path in self._in_transit or ends_of(state)]
-        inherited = self.running.forget([*just_left, *(state for _, state in gone)]) or set()
+        inherited = self.running.forget([*just_left, *(state for _, state in gone)])
         in_use = {state.holder or author_of(path) for path, state in states.items() if path in self._rules}
         for path, state in (*idle, *self._displaced):
             before = state.value()
