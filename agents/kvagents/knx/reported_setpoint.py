@@ -126,6 +126,7 @@ class ReportedSetpoint(ServedPoint):
         assert self.part.writing is not None
         written = self._written.behind.get(self.part.writing.value, goal)
         sent = goal if written is None else written
+        borrowed = self._written.last
         self._written = self._written._replace(last=written)
         shown = await self._send_and_await(sent)
         if shown is None or self.is_overruled():
@@ -133,9 +134,10 @@ class ReportedSetpoint(ServedPoint):
         if is_same(shown, goal):
             return value
         if abs(shown - sent) > ROUNDING_K:
-            self._restored = written
+            is_set_back = written is None and shown > LOWEST_CELSIUS and shown != borrowed
+            self._restored = None if is_set_back else sent  # in the morning, it would show the wrong comfort setpoint
             message = f"restore has sent {sent:g} °C, but the thermostat shows {shown:g} °C: check its comfort setpoint"
-            severity = Severity.ERROR if written is None else Severity.WARNING
+            severity = Severity.ERROR if is_set_back else Severity.WARNING
             self._link.failed(self.point.path / RESTORE, "read_back", message, severity)
         return None
 
