@@ -14,8 +14,6 @@ from kvnode.data.text.times import aware_time
 
 REPLAY_S: Final = 60.0
 """The time within which a gateway repeats its states. A report is not older than this when it arrives, either."""
-SILENT_S: Final = 25 * 3600.0
-"""The silence after which Zigbee2MQTT would call a battery device offline, if its availability were enabled."""
 LAST_SEEN: Final = "last_seen"
 
 

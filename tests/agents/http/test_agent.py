@@ -39,6 +39,21 @@ async def test_one_request_feeds_many_values_and_text_stays_text(node, server, o
     assert len(server.requests) == 1
 
 
+async def test_a_total_is_kept_while_the_device_reads_zero(node, server, options):
+    entries = {
+        "": {"url": server.url, "dest": "pv", "interval": 0.1},
+        "total": {"field": "total", "kind": "energy"},
+        "voltage": {"field": "voltage"},
+    }
+    server.answer = lambda _: Response({"total": 900, "voltage": 300})
+    async with live_agent(Http(), node, entries, options) as agent:
+        await agent.until("pv.total", 900)
+        for voltage in (1, 0):
+            server.answer = lambda _, voltage=voltage: Response({"total": 0, "voltage": voltage})
+            await agent.until("pv.voltage", voltage)
+        assert (await agent.kv.get("pv.total")).value == 900
+
+
 async def test_a_host_that_is_not_allowed_is_not_contacted(node, server):
     async with live_agent(Http(), node, {"": {"url": server.url, "dest": "never"}}) as agent:
         assert f"--allow {server.host}" in (await agent.error("", "not_allowed"))["message"]
