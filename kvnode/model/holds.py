@@ -25,6 +25,7 @@ from enum import Enum, auto
 from operator import attrgetter
 from typing import Any, Final, Self
 
+from kvnode.core.limits import Limits
 from kvnode.core.path import Path
 
 HOLDS: Final = Path(("@", "holds"))
@@ -121,6 +122,11 @@ def with_rests(author: str, rests: Mapping[Path, Any], guarded: Iterable[Path] =
 def with_rest(author: str, value: Any) -> str:
     """Name the rest value of all that an author writes."""
     return _marked(author, f" [rest {json.dumps(value, separators=(',', ':'))}]")
+
+
+def is_too_long(author: str) -> bool:
+    """Return True if a node with the default limits would refuse an author with all its marks."""
+    return len(author.encode()) > Limits().max_author_bytes
 
 
 def named_rest(author: str, src: Path) -> Any:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Mapping
 from datetime import datetime
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from kvagents.framework import is_number
 from kvagents.rules.arbitration.outputs import Outputs
@@ -17,11 +17,8 @@ from kvagents.rules.model.footprint import Setting, Undone, is_level
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import State
 from kvagents.rules.parsing.rule import Earlier, Write
-from kvnode.core.limits import Limits
 from kvnode.core.path import Path
-from kvnode.model.holds import with_rest, with_rests
-
-_MAX_AUTHOR_BYTES: Final = Limits().max_author_bytes
+from kvnode.model.holds import is_too_long, with_rest, with_rests
 
 
 def on_start(running: Running, clause: str) -> None:
@@ -113,7 +110,7 @@ def add_rest_marks(running: Running, act: Act) -> None:
     is_uniform = len(named) == len(act.authors) and len(set(named.values())) == 1
     mark = partial(with_rest, value=next(iter(named.values()))) if is_uniform else partial(with_rests, rests=named)
     authors = {command: mark(author) for command, author in act.authors.items()}
-    if all(len(author.encode()) <= _MAX_AUTHOR_BYTES for author in authors.values()):
+    if not any(map(is_too_long, authors.values())):
         act.authors = authors
 
 
