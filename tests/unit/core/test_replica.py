@@ -293,6 +293,18 @@ def test_a_node_whose_clock_was_set_right_is_reported_no_more() -> None:
     assert [(r.kind, r.resolved) for r in net.nodes["A"].reports] == [("clock_skew", False), ("clock_skew", True)]
 
 
+def test_a_peer_that_reads_the_right_time_is_reported_no_more() -> None:
+    net = Net("A")
+    node, wrong_ms = net.nodes["A"], net.now.wall + 10**10
+    Stranger(net, "A").send(Versions((version("x", 1, stamp=stamp_of(wrong_ms)),)))
+    net.flow()
+    name = node.reports[0].subject
+    for wall, resolved in ((wrong_ms, [False]), (net.now.wall, [False, True])):
+        node.replica.on_peer_time(name, wall, net.now)
+        net.flow()
+        assert [report.resolved for report in node.reports] == resolved
+
+
 def test_a_write_over_the_highest_stamp() -> None:
     net = linked("A", "B")
     stranger = Stranger(net, "A")
