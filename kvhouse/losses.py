@@ -105,7 +105,7 @@ class Outlook:
             if root not in self._found.plans or not all(self._lacks(other, agent) for other in present):
                 continue
             if present:
-                remedy = f"put its secrets into the house's secrets.yaml, and copy that to {present[0]}"
+                remedy = f"put its secrets into the house's secrets.yaml, copy that to {present[0]}, and run kv apply"
             elif others:
                 remedy = f"start {' or '.join(others)}"
             elif needs_a_host(self._found, root):

@@ -29,4 +29,5 @@ def departure_warnings(house: House, record: Mapping[str, Any]) -> Iterator[str]
         before = inheritance_in(record, name) or Inheritance()
         if lost := sorted(before.options.keys() - kept.keys()):
             what = f"the broker on {name} loses the options that it has inherited ({', '.join(lost)})"
-            yield f"{what}, which may lock devices out; to keep them, write them under {name}"
+            way = f"to keep them, write them under {name}, and copy the files that they name to that host"
+            yield f"{what}, which may lock devices out; {way}"

@@ -70,7 +70,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     found, node_config = _configuration(config)
     if config is None:  # a file names its own node
         console.node = console.node or node_variable()
-    answer = await _ask(console, node_config, house, bundle=bundle is not None)
+    answer = await _ask(console, node_config, house, file=config, bundle=bundle is not None)
     for finding in answer["findings"]:
         if finding not in found:
             found.append(finding)
@@ -113,7 +113,9 @@ def _finding(severity: str, area: str, what: str, way_out: str) -> dict[str, Any
     return {"severity": severity, "area": area, "what": what, "way_out": way_out}
 
 
-async def _ask(console: Console, config: NodeConfig | None, house: FilePath | None, *, bundle: bool) -> dict[str, Any]:
+async def _ask(
+    console: Console, config: NodeConfig | None, house: FilePath | None, *, file: FilePath | None, bundle: bool
+) -> dict[str, Any]:
     """Ask the node for its diagnosis, or fall back to local checks if it is not running."""
     from kvnode.cli.commands.doctor_agents import acknowledged_messages, agent_findings
     from kvnode.cli.commands.doctor_hosts import host_findings
@@ -145,7 +147,7 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
             return {"findings": [_needs_login(address)]}
     if house is None and config is None and os.path.exists(_HOUSE_FILE):  # noqa: ASYNC240  # once, in a command
         house = FilePath()
-    answer = await _stopped(_no_node(address, why, config, house), config, bundle=bundle)
+    answer = await _stopped(_no_node(address, why, config, house, file=file), config, bundle=bundle)
     if house is not None or config is not None or _is_here(address):
         answer["findings"] += [_finding(*row) for row in await machine_findings(None, config, house)]
     return answer
@@ -176,11 +178,18 @@ def _address_of(config: NodeConfig) -> str:
     return str(reachable_form(config.listen_address))
 
 
-def _no_node(address: str, why: str, config: NodeConfig | None, house: FilePath | None) -> dict[str, Any]:
+def _no_node(
+    address: str, why: str, config: NodeConfig | None, house: FilePath | None, *, file: FilePath | None
+) -> dict[str, Any]:
     from kvnode.service.install import Places
     from kvnode.service.installation import Installation
 
-    way = "start it with kv node run" if _is_here(address) else "check the address, or run kv doctor on that host"
+    option = "" if file is None else f" --config {shlex.quote(str(file))}"
+    way = (
+        f"start it with kv node run{option}"
+        if _is_here(address)
+        else "check the address, or run kv doctor on that host"
+    )
     if _is_here(address) and (start := Installation.of_this_host().how_to_start()):
         way = f"start it with {start}"
     elif house is not None:

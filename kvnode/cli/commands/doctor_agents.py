@@ -32,6 +32,8 @@ _CONFIGURATION: Final = Path(("agent",))
 _RULES: Final = Path(("@", "rules"))
 _CLAIMS: Final = Path(("@", "claims"))
 _SYSTEM: Final = Path(("@",))
+_OUTSIDE_VIEW: Final = "reserved"
+"""The code with which a node refuses to read what it does not hold. There is nothing to examine then."""
 
 Finding = tuple[str, str, str, str]
 """Severity, area, problem and remedy."""
@@ -51,7 +53,14 @@ async def agent_findings(client: Client) -> list[Finding]:
         _stale_files,
         _backups,
     )
-    return [found for check in checks async for found in check(client)]
+    findings = []
+    for check in checks:
+        try:
+            findings += [found async for found in check(client)]
+        except Refused as refusal:
+            if refusal.code != _OUTSIDE_VIEW:
+                raise
+    return findings
 
 
 async def _missing_hosts(client: Client) -> AsyncIterator[Finding]:

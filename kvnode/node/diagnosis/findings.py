@@ -107,12 +107,15 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "removed": (
         "removed",
         "error",
-        "uninstall it, with kv up --uninstall or kv node uninstall; or run kv cluster admit on another host",
+        "uninstall it, with kv up --uninstall or kv node uninstall; or run kv cluster admit {} on another host",
     ),
     "retired": ("links", "warning", "nothing to do if it was meant to rejoin; otherwise follow the message"),
     "incarnation_closed": ("duplicates", "warning", "nothing to do, unless it happens again: then look for a clone"),
 }
-"""The area, severity and advice for each kind of report, except those in :data:`_REPORTED_ELSEWHERE`."""
+"""The area, severity and advice for each kind of report, except those in :data:`_REPORTED_ELSEWHERE`.
+
+The report's subject is filled in.
+"""
 _REPORTED_ELSEWHERE: Final = frozenset({"quarantine", "store_failed", "store_hangs"})
 
 
@@ -176,10 +179,10 @@ def of_peers(peers: Sequence[Mapping[str, Any]], members: Container[str] | None 
     told = {row["name"] for row in peers if row["state"] == "linked"} - {""}
     has_only_lines = all(row["address"].startswith("serial:") for row in peers if row["state"] == "linked")
     for row in peers:
-        name, address, lag, error = row["name"], row["address"], row["lag"], str(row.get("error", ""))
+        name, lag, error = row["name"], row["lag"], str(row.get("error", ""))
         if row["state"] == "linked" and lag is not None and lag > LAG_WARNING:
             what = f"{name} is linked, but {lag} changes are not known to be on its disk"
-            yield Finding("warning", "lag", what, f"kv status --node {address} shows whether its store works")
+            yield Finding("warning", "lag", what, f"run kv doctor on {name}, to see whether its store works")
         elif row["state"] not in ("linked", "elsewhere") and name not in told and ITSELF not in error:
             told |= {name} - {""}
             finding = _no_link(row, error, is_member=members is None or name in members)
@@ -257,7 +260,7 @@ def of_reports(reports: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
         if row["kind"] in _REPORTED_ELSEWHERE:
             continue
         area, severity, way = _WAYS.get(row["kind"], ("reports", "warning", "see the node's log"))
-        yield Finding(severity, area, row["text"], way)
+        yield Finding(severity, area, row["text"], way.format(row.get("subject", "NAME")))
 
 
 def of_clock(clock: ClockFacts, max_skew_ms: int) -> Iterator[Finding]:

@@ -31,7 +31,7 @@ def tell_when_retired(driver: Driver, join: Callable[[], None]) -> None:
                 by = _retired_by(change.siblings)
                 if by == name:
                     driver.report(KIND, name, f"this node was retired: {_AT_ITSELF}")
-                else:
+                elif replica.state.view is None:  # with a view, only its former self was a member
                     comes_back(f"was retired by {by or 'another node'}")
             elif change.key == own_record and _retired_by(change.siblings):
                 join()  # it has a new store, and wrote its record before it heard that the old one was retired

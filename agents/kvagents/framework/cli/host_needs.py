@@ -17,7 +17,7 @@ from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.running.survey import by_agent
 from kvagents.framework.tree.reads import entries_below
-from kvnode.client import Client, parse_address
+from kvnode.client import Client, Refused, parse_address
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
@@ -99,7 +99,10 @@ def _files(options: Mapping[str, Any]) -> Iterator[SecretFile]:
 
 async def of_agents(client: Client | None, house: FilePath | None) -> list[ProgramNeeds]:
     """List the agents and servers outside a house: those installed here, and those that run here by hand."""
-    agents = {} if client is None else by_agent(await entries_below(client, ROOT))
+    agents = {}
+    if client is not None:
+        with suppress(Refused):  # the node's view may hold no agent
+            agents = by_agent(await entries_below(client, ROOT))
     programs = []
     for unit in installed_units("kvagent-"):
         with suppress(registry.RegistryError, ValueError):  # its own start reports these
