@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.houses.advice.following import Row, follow, rows
-from tests.houses.advice.printed import listed, remedies
+from tests.houses.advice.printed import listed, remedies, unheard
 
 pytestmark = pytest.mark.slow
 
@@ -20,6 +20,14 @@ LONG = (
     "a cable that loses packets is mended",
     "a loop gets the limits of its device",
     "a locked battery is unlocked",
+    "a host that was removed is admitted again",
+    "a value that was set aside is restored",
+    "a host with a new card is linked to a peer",
+    "a host that catches up is waited for",
+    "a view is widened so that a rule runs there",
+    "ems gets a mode that it knows",
+    "a plan without a schedule agent is deleted",
+    "a boiler that is too cool for pellets gets its fuel",
 )
 
 
@@ -29,10 +37,9 @@ def case(row: Row):
 
 @pytest.mark.parametrize("row", [case(row) for row in ROWS])
 def test_following_the_remedy(row: Row, tmp_path: Path) -> None:
-    heard = "\n".join(follow(row, tmp_path))
+    heard = follow(row, tmp_path)
     assert heard
-    for text in (text for text, heading in LISTED.items() if heading == f"== {row.name}"):
-        assert re.search(".*".join(map(re.escape, text.split("…"))), heard)
+    assert not unheard(row.name, heard)
 
 
 def test_each_remedy_of_plan_and_doctor_has_a_row_or_a_reason() -> None:
@@ -42,4 +49,6 @@ def test_each_remedy_of_plan_and_doctor_has_a_row_or_a_reason() -> None:
     gone = LISTED.keys() - {remedy.text for remedy in found}
     assert not gone, "remove these from remedies.txt"
     followed = {heading.removeprefix("== ") for heading in LISTED.values() if heading.startswith("== ")}
-    assert followed.union(LONG) <= {row.name for row in ROWS}
+    source = Path(__file__).with_name("test_advice_with_processes.py").read_text(encoding="utf-8")
+    with_processes = {name.replace("_", " ") for name in re.findall(r"^def test_(\w+)", source, re.MULTILINE)}
+    assert followed.union(LONG) <= {row.name for row in ROWS} | with_processes

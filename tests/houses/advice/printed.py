@@ -54,6 +54,12 @@ def listed() -> dict[str, str]:
     return headings
 
 
+def unheard(row: str, heard: list[str]) -> list[str]:
+    """Return the texts that are listed under a row, and that it has not provoked."""
+    texts = (text for text, heading in listed().items() if heading == f"== {row}")
+    return [text for text in texts if not re.search(".*".join(map(re.escape, text.split("…"))), "\n".join(heard))]
+
+
 def remedies() -> list[Remedy]:
     found = []
     for top in ("kvnode", "kvhouse", "agents"):
@@ -121,7 +127,8 @@ def _texts(node: ast.AST) -> Iterator[ast.expr]:
 
 def _wording(text: ast.expr) -> str:
     values = text.values if isinstance(text, ast.JoinedStr) else [text]
-    return "".join(str(value.value) if isinstance(value, ast.Constant) else "…" for value in values)
+    wording = "".join(str(value.value) if isinstance(value, ast.Constant) else "…" for value in values)
+    return wording.replace(" {} ", " … ")
 
 
 if __name__ == "__main__":
