@@ -241,6 +241,17 @@ def test_a_new_house_is_started_and_its_recovery_code_is_put_away(real_house: Re
         real_house.apply()
 
 
+def test_a_port_that_is_taken_is_replaced(real_house: RealHouse, owner: Reader) -> None:
+    real_house.write(HELPER)
+    with socket.create_server(("127.0.0.1", real_house.ports["web"])):
+        owner.reads(", or use another", "doctor", ".")
+        real_house.ports["web"] = free_port()
+        real_house.write(HELPER)
+        assert "no problems found" in real_house.kv("doctor", ".")
+        with real_house.up():
+            real_house.log_in()
+
+
 def test_files_that_are_behind_are_exported_and_applied(real_house: RealHouse, owner: Reader) -> None:
     real_house.write(HELPER)
     with real_house.up():
