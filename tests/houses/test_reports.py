@@ -97,3 +97,136 @@ def test_a_change_that_is_handed_on_late_opens_no_door(kind: str, role: str, rul
         expect home.log = 12
         expect 0 writes to home.gate.position
     """)
+
+
+NEWLINE = "\n"
+OUTAGES = {
+    "stop": ("stop rules/house", "start rules/house"),
+    "crash": ("kill rules/house", "start rules/house"),
+    "upgrade": ("shut down attic", "mend"),
+    "split": ("cut attic from cellar", "heal"),
+}
+SAFETY = """
+    relay home.main on board
+    set home.main true
+    entry agent.rules.house.flood {while: home.leak, level: safety, do: {home.main: false}}
+    run 5 s
+"""
+
+
+def outage(name: str, steps: str) -> str:
+    """The rules cannot see the sensor during these steps."""
+    begin, end = OUTAGES[name]
+    return f"{begin}\nrun 2 s\n{steps}\n{end}\nrun 60 s"
+
+
+@pytest.mark.parametrize("name", OUTAGES)
+@pytest.mark.parametrize(("kind", "role"), [("gpio", "contact"), ("mqtt", "alarm")])
+def test_leaks_that_end_while_the_rules_cannot_see_them(kind: str, role: str, name: str) -> None:
+    play(f"""
+        {house(kind, role, "attic")}
+        {LEAK}
+        run 2 s
+        {outage(name, f"{LEAK}run 3 s{LEAK}run 40 s")}
+        expect home.log = 121212
+        kill rules/house
+        start rules/house
+        run 90 s
+        expect home.log = 121212
+        expect no errors
+    """)
+
+
+@pytest.mark.parametrize("name", OUTAGES)
+def test_a_leak_that_begins_anew_while_the_rules_cannot_see_it(name: str) -> None:
+    play(f"""
+        {house("gpio", "contact", "attic")}
+        {outage(name, f"{LEAK}run 3 s{NEWLINE}turn home.leak true{NEWLINE}run 3 s")}
+        expect home.log = 121
+    """)
+
+
+@pytest.mark.parametrize("name", OUTAGES)
+def test_a_safety_rule_acts_on_a_leak_of_long_ago(name: str) -> None:
+    play(f"""
+        {house("knx", "contact", "attic")}
+        {SAFETY}
+        {outage(name, f"{LEAK}run 15 min")}
+        expect real home.main = false
+    """)
+
+
+@pytest.mark.parametrize("name", ["crash", "split"])
+@pytest.mark.parametrize("steps", [f"{LEAK}run 15 min", f"{LEAK}run 1 s" * 11], ids=["old", "many"])
+def test_changes_that_are_not_played_are_reported(name: str, steps: str) -> None:
+    play(f"""
+        {house("gpio", "contact", "attic")}
+        delete agent.rules.house.log
+        run 5 s
+        {outage(name, steps)}
+        expect error unseen at rules.house
+        {"run 61 min" if name == "crash" else "restart rules/house"}
+        within 3 min expect no errors
+    """)
+
+
+@pytest.mark.parametrize("name", OUTAGES)
+def test_an_outage_without_a_change_plays_nothing(name: str) -> None:
+    play(f"""
+        {house("modbus", "contact", "attic")}
+        {outage(name, f"restart modbus/sensor{NEWLINE}run 15 min")}
+        expect home.log = 0
+        expect no errors
+    """)
+
+
+def test_a_change_that_had_no_effect_is_not_played_after_a_crash() -> None:
+    play(f"""
+        hosts attic
+        device board gpio on attic
+        contact home.leak on board
+        relay home.siren on board
+        entry home.armed false
+        agent rules house on attic
+        entry agent.rules.house.siren {{in: home, while: leak and armed, do: {{siren: true}}}}
+        run 70 s
+        {LEAK}
+        run 1 s
+        kill rules/house
+        entry home.armed true
+        start rules/house
+        run 30 s
+        expect 0 writes to home.siren
+    """)
+
+
+@pytest.mark.parametrize("fault", ["power off attic", "cut attic from cellar"])
+@pytest.mark.parametrize("pause", ["0 s", "60 s"])
+def test_a_leak_during_a_takeover_acts_once(fault: str, pause: str) -> None:
+    play(f"""
+        {house("gpio", "contact", "attic").replace("house on attic", "house on attic cellar")}
+        expect attic leads
+        {fault}
+        run {pause}
+        turn home.leak true
+        run 0.5 s
+        turn home.leak false
+        run 60 s
+        mend
+        run 3 min
+        expect home.log = 12
+    """)
+
+
+@pytest.mark.parametrize("name", ["stop", "split"])
+def test_a_change_that_is_recalled_opens_no_door(name: str) -> None:
+    play(f"""
+        {house("gpio", "contact", "attic")}
+        device motor mqtt on attic
+        door home.gate.position on motor
+        entry agent.rules.house.gate {{while: home.leak, do: {{home.gate.position: 100}}}}
+        run 15 min
+        {outage(name, f"{LEAK}run 20 s")}
+        expect home.log = 12
+        expect 0 writes to home.gate.position
+    """)

@@ -1,21 +1,24 @@
 """Puts an agent's own entries back: those that its node has lost, and readings that a client has overwritten.
 
 Without its declaration, a command for a point would be stored as a plain value, and reach no device. And a device that
-reports only changes would never correct such a value.
+reports only changes would never correct such a value. The rules can also have the last changes of on/off readings listed.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from typing import Any
 
 import anyio.lowlevel
+import msgspec
 
 from kvagents.framework.services import Services
 from kvagents.framework.tree.questions import Question
 from kvagents.framework.tree.reads import reading_at, values_below
 from kvnode.client import KvError, Refused
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.subtrees import SOURCES
 from kvnode.model.hosts import agent_of
 from kvnode.model.sources import source_of
@@ -54,6 +57,18 @@ async def restate_readings(services: Services, question: Question) -> AsyncItera
             await _restate(services, point)
     await anyio.lowlevel.checkpoint()  # the writer sends them before the answer
     yield True
+
+
+async def list_flips(services: Services, question: Question) -> AsyncIterator[Any]:
+    """Yield each path of ``after`` that has changed since the stamp beside it, with those changes."""
+    pairs = question.get("after")
+    flips = {}
+    for pair in pairs if isinstance(pairs, list) else ():
+        match pair:
+            case [Path() as path, int(stamp)]:
+                flips[path] = services.writer.brief_states.flips(path, stamp, SYSTEM.steady())
+    for path in await question.permitted([path for path in flips if flips[path]]):
+        yield [path, msgspec.to_builtins(flips[path])]
 
 
 async def _restate(services: Services, point: Path) -> None:

@@ -8,6 +8,7 @@ answered, or after `HEAD_START_S`. So the lamp does not wait while the state is 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import chain
 from typing import Any, Final
 
 from kvagents.framework import Link
@@ -26,11 +27,21 @@ HEAD_START_S: Final = 0.05
 
 
 class Bookkeeper:
-    """Queues all writes but commands. `members` is the runner's live map of rules."""
+    """Queues all writes but commands. `members` is the runner's live map of rules.
+
+    `unsaved` is the live set of on/off inputs whose change no stored state shows yet; see ``recall``.
+    """
 
     def __init__(
-        self, engine: Engine, members: Mapping[Path, Member], outbox: Outbox, safety: Safety, outline: Outline
+        self,
+        engine: Engine,
+        members: Mapping[Path, Member],
+        outbox: Outbox,
+        safety: Safety,
+        outline: Outline,
+        unsaved: set[Path],
     ) -> None:
+        self._unsaved: Final = unsaved
         self._engine: Final = engine
         self._members: Final = members
         self._outbox: Final = outbox
@@ -62,6 +73,8 @@ class Bookkeeper:
         changed = self._engine.changed()
         if member.link.roams or self._engine.gaps.matter:
             changed += self._note_seen(set(changed))
+        while self._unsaved:
+            self._include_reader(str(self._unsaved.pop()), changed)
         for path in changed:
             member = self._members[path]
             self._outbox.add_state(member.rule, self.stored_form(member, self._engine.saved(path)))
@@ -77,6 +90,14 @@ class Bookkeeper:
             member.results.report(self._engine)
         if self._reported_wait != self._engine.facts.awaits_time_server:
             self._report_wait(member.link)
+
+    def _include_reader(self, name: str, saving: list[Path]) -> None:
+        """Add a rule that reads an input to `saving`, unless that has one."""
+        for path in chain(saving, self._members):
+            if name in self._members[path].known and self._engine.saved(path):  # or its first save is still to come
+                if path not in saving:
+                    saving.append(path)
+                return
 
     def _report_wait(self, link: Link) -> None:
         """Keep one warning open for all rules while some of them wait for the time server."""

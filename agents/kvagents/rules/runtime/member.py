@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
@@ -15,6 +15,7 @@ from kvagents.rules.model.status import RuleError, UrgentError
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.outbox import Pending
 from kvagents.rules.runtime.results import Results
+from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 
 _NOT_REPORTED: Final = RuleError("new", "")
@@ -40,6 +41,8 @@ class Member:
     reported: RuleError | None = _NOT_REPORTED
     unmerged: dict[str, State] = field(default_factory=dict)
     """The states of other hosts. Each waits for the inputs that its host has seen."""
+    compared: Collection[Path] = ()
+    """The values of ``when`` that were compared with its stored state at the start."""
 
     @property
     def keeps_seen(self) -> bool:

@@ -45,6 +45,10 @@ class MissedStates:
         """Take the echo of a state that has ended."""
         self._echoes.append((event, tick))
 
+    def has_seen(self, path: Path, node: str, tick: int) -> bool:
+        """Return True if the engine has had a write, or its echo."""
+        return (path, node, tick) in self._seen
+
     def _note_seen(self, write: tuple[Path, str, int]) -> None:
         self._seen[write] = None
         if len(self._seen) > MOST_WRITES:
