@@ -230,3 +230,44 @@ def test_a_change_that_is_recalled_opens_no_door(name: str) -> None:
         expect home.log = 12
         expect 0 writes to home.gate.position
     """)
+
+
+@pytest.mark.parametrize(("how", "rules"), [("stop", "cellar"), ("kill", "attic")])
+@pytest.mark.parametrize("kind", ["gpio", "knx"])
+def test_a_leak_outlasts_an_agent_that_stops_while_its_node_is_away(kind: str, how: str, rules: str) -> None:
+    play(f"""
+        {house(kind, "contact", rules)}
+        stop node@cellar
+        {LEAK}
+        run 2 s
+        {how} {kind}/sensor
+        run 30 s
+        start node@cellar
+        start {kind}/sensor
+        run 60 s
+        expect home.log = 12
+        expect real home.siren = true
+        restart {kind}/sensor
+        run 30 s
+        expect home.log = 12
+        expect no errors
+    """)
+
+
+def test_changes_that_another_instance_has_overtaken_are_reported() -> None:
+    play(f"""
+        {house("knx", "contact", "attic")}
+        agent knx sensor on attic
+        run 30 s
+        stop node@cellar
+        turn home.leak true
+        turn home.leak false
+        stop knx/sensor@cellar
+        run 60 s
+        start node@cellar
+        start knx/sensor@cellar
+        run 30 s
+        stop knx/sensor@attic
+        run 60 s
+        expect error overflow at knx.sensor
+    """)
