@@ -271,3 +271,22 @@ def test_changes_that_another_instance_has_overtaken_are_reported() -> None:
         run 60 s
         expect error overflow at knx.sensor
     """)
+
+
+@pytest.mark.parametrize("how", ["stop", "kill"])
+def test_a_live_message_between_the_stops_of_its_agent_and_its_node(how: str) -> None:
+    play(f"""
+        {house("mqtt", "alarm", "cellar").replace("hosts attic cellar", "hosts cellar")}
+        stop mqtt/sensor
+        {LEAK}
+        run 10 s
+        {how} node@cellar
+        start node@cellar
+        run 5 s
+        start mqtt/sensor
+        run 60 s
+        expect home.log = 12
+        restart node@cellar
+        run 60 s
+        expect home.log = 12
+    """)

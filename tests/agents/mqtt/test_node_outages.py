@@ -465,3 +465,18 @@ async def test_an_overflow_of_the_agents_queue_is_an_error_for_an_hour(monkeypat
             await flood(sensor, (False, False))
         await anyio.sleep(SETTLED_S)
         assert tree.errors() == []
+
+
+async def test_a_message_after_the_agent_has_stopped_outlasts_the_stop_of_the_house(tmp_path: FilePath) -> None:
+    tree = VirtualNode(VALUES)
+    async with broker(tree, tmp_path) as parts:
+        sensor = Device(parts)
+        async with tree.connect() as kv:
+            await kv.set("@.status.agent.mqtt.house", {"agent": "mqtt/house", "state": "stopped"})
+        await anyio.sleep(1)
+        await sensor.says("cellar/leak", "true")
+    restarted = VirtualNode(VALUES)
+    async with running(Mqtt(), restarted), broker(restarted, tmp_path):
+        await anyio.sleep(SETTLED_S)
+        assert (restarted.at("home.leak"), restarted.errors()) == (True, [])
+        assert not (tmp_path / MESSAGES).exists()

@@ -1,7 +1,9 @@
 """Puts an agent's own entries back: those that its node has lost, and readings that a client has overwritten.
 
 Without its declaration, a command for a point would be stored as a plain value, and reach no device. And a device that
-reports only changes would never correct such a value. The rules can also have the last changes of on/off readings listed.
+reports only changes would never correct such a value.
+
+The rules can also have the last changes of on/off readings listed.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -13,12 +14,21 @@ from typing import Any, Final
 import anyio
 import msgspec
 
-from kvagents.framework import STATUS_EVERY_S, Failed, Follower, Questions, Reporter, say_goodbye, values_below
+from kvagents.framework import (
+    STATUS_EVERY_S,
+    Failed,
+    Follower,
+    Questions,
+    Reporter,
+    WatchItem,
+    say_goodbye,
+    values_below,
+)
 from kvagents.framework.running.server import first_node, load_reporter
 from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.session import Broker, Connection, Session
 from kvagents.mqtt.session.drop import Drop
-from kvnode.client import Client, KvError
+from kvnode.client import Change, Client, KvError
 from kvnode.client.identity import Identity
 from kvnode.client.points import visible
 from kvnode.core.path import Path
@@ -27,6 +37,7 @@ from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import ADDRESS, CALLERS, NODES, host_in, hosts_by_address
+from kvnode.model.sources import STATUS
 
 from .drops import Drops
 from .origins import Origins, callers, container_networks
@@ -73,6 +84,8 @@ class BrokerReporter:
         self._tls_host: str | None = None
         self._drops: Final = Drops(address)
         self.refusals: Final = Refusals()
+        self.on_agent_status: Callable[[Path, float | None], None] = lambda agent, stopped_at: None
+        """See :meth:`kvagents.mqtt.tree.unread.Unread.on_status`."""
         self._login_error: str | None = ""
         """The message last recorded for them. At the start, one of an earlier run may be open."""
 
@@ -170,6 +183,7 @@ class BrokerReporter:
         started = SYSTEM.now()
         self._reporter = reporter = await load_reporter(kv, KIND, name)
         follower = Follower(kv, reporter)
+        follower.subscribe(STATUS / ("mqtt",), self._on_agent_status, config=self._root, below=True)
         async with anyio.create_task_group() as tasks:
             questions = Questions(tasks, kv, follower, Path((KIND, name)), self._root)
             tasks.start_soon(reporter.run)
@@ -186,6 +200,17 @@ class BrokerReporter:
                     facts = {"clients": len(self._broker.connections), "sessions": len(self._broker.sessions)}
                     reporter.tell_facts({**facts, **places, "pid": os.getpid()})
                     await anyio.sleep(until_next(STATUS_EVERY_S))
+
+    def _on_agent_status(self, item: WatchItem) -> None:
+        if not isinstance(item, Change):
+            return
+        if not isinstance(item.value, dict):
+            self.on_agent_status(item.path, None)
+        elif item.value.get("state") == "stopped":
+            age_s = max((SYSTEM.now() - item.time).total_seconds(), 0.0)
+            self.on_agent_status(item.path, SYSTEM.steady() - age_s)
+        else:
+            self.on_agent_status(item.path, math.inf)
 
     async def _report_origins(self, kv: Client, reporter: Reporter, origins: Origins) -> None:
         hosts: dict[str, str] = {}

@@ -112,6 +112,7 @@ class Parts:
             self.broker, self.server.flush, self.server.clients_changed, address=options.address
         )
         upstream.is_metered = self.report.is_metered
+        self.report.on_agent_status = upstream.outbox.unread.on_status
         self.server.on_login = self.report.on_login
         self.server.on_secret_changed = self.report.refusals.secret_changed
         upstream.admission.mended = self.report.mended

@@ -37,6 +37,7 @@ from .losses import Losses
 from .node import Node, Posting, WriteResult
 from .restored import Unsent
 from .state import BrokerState
+from .unread import Unread
 
 STALL_S: Final = 2.0
 """A node that owes an answer for this long is stalled."""
@@ -56,6 +57,7 @@ class LiveOutbox:
         self.posting: Posting | None = None
         """A cheaper way to send an event that no client waits for."""
         self.backlog: Final = Backlog()
+        self.unread: Final = Unread()
         self.losses: Final = Losses(state, admission.problem)
         self._on_the_way: deque[LiveMessage] = deque()
         """In the order of sending. Each connection has its own queue, by which late answers are recognised."""
@@ -154,6 +156,8 @@ class LiveOutbox:
         self.in_flight -= 1
         self.in_flight_bytes -= message.size
         _acknowledge(message)
+        if message.item.received_at >= self.unread.since:
+            self.unread.add(message)
 
     # -- outages -----------------------------------------------------------------------------------------------
 
@@ -168,6 +172,7 @@ class LiveOutbox:
 
     def node_lost(self) -> None:
         """Handle the loss of the node."""
+        self._on_the_way.extendleft(reversed(self.unread.pop_all()))
         self._take_back()
 
     def _take_back(self) -> None:
@@ -210,9 +215,11 @@ class LiveOutbox:
         return self._is_stalled
 
     def unsent(self) -> Iterator[Unsent]:
-        """Yield the messages that have had to wait, until the node has confirmed them."""
+        """Yield the messages that have had to wait, until the node has confirmed them, and the unread ones."""
+        for message in self.unread:
+            yield Unsent(message.item, message.author, value=message.value, may_have_arrived=True)
         for message in self._on_the_way:
-            if message.is_acknowledged:
+            if message.is_acknowledged or message.item.received_at >= self.unread.since:
                 yield Unsent(message.item, message.author, value=message.value, may_have_arrived=True)
         for message in self.backlog:
             yield Unsent(message.item, message.author, value=message.value, may_have_arrived=message.may_have_arrived)
@@ -222,6 +229,7 @@ class LiveOutbox:
         node = self._state.node
         if node is None:
             return
+        self.unread.tick(now)
         if not self._on_the_way:
             self._is_stalled = False
         elif self._silent_since == math.inf:

@@ -37,8 +37,9 @@ PLAYED_S: Final = 600.0
 """An older state is played only if a safety rule reads it. Otherwise it is reported."""
 STOPPING_S: Final = 5.0
 """An instance may have stopped listening this long before its last status."""
-ATTEMPTS: Final = 3
+ATTEMPTS: Final = 10
 RETRY_S: Final = 1.0
+"""It doubles with each question that gets no answer."""
 UNSEEN: Final = "unseen"
 UNSEEN_S: Final = 3600.0
 """The error for changes that are not played stays open this long."""
@@ -134,22 +135,24 @@ class Recall:
             while True:
                 self._found.clear()
                 by_agent: dict[str, list[_Gap]] = {}
-                for gap in self._gaps:
+                gaps = self._gaps
+                self._gaps = []
+                for gap in gaps:
+                    if link.is_behind(gap.last.node):  # an instance there may have handled the changes
+                        self._gaps.append(gap)
+                        continue
                     if gap.value_before is None:
                         gap.after = self._newest(self._stored_at_start, gap.last.path)
                     if gap.after < gap.last.stamp:
                         by_agent.setdefault(gap.agent, []).append(gap)
-                self._gaps = []
                 for agent, gaps in by_agent.items():
                     tasks.start_soon(self._fill, link, agent, gaps)
-                await self._found.wait()
+                await self._found.wait(RETRY_S if self._gaps else math.inf)
 
     def _newest(self, stamps: Mapping[Path, int], path: Path) -> int:
         return max((stamps.get(member.rule.path, 0) for member in self._readers(path)), default=0)
 
     async def _fill(self, link: Link, agent: str, gaps: list[_Gap]) -> None:
-        while any(link.is_behind(gap.last.node) for gap in gaps):  # an instance there may have handled the changes
-            await anyio.sleep(RETRY_S)
         flips = await _flips_of(link, agent, gaps)
         for gap in gaps:
             path = gap.last.path
@@ -208,7 +211,7 @@ class Recall:
 async def _flips_of(link: Link, agent: str, gaps: list[_Gap]) -> dict[Path, list[Flip]]:
     """Ask an agent for its changes. One that is gone, or of an older release, has none."""
     arguments = {"after": [[gap.last.path, gap.after] for gap in reversed(gaps)]}
-    for _ in range(ATTEMPTS):
+    for attempt in range(ATTEMPTS):
         try:
             async with ask(link.kv, agent, FLIPS, arguments) as parts:
                 return {path: msgspec.convert(flips, list[Flip]) async for path, flips in parts}
@@ -216,5 +219,5 @@ async def _flips_of(link: Link, agent: str, gaps: list[_Gap]) -> dict[Path, list
             log.debug("cannot ask %s for missed changes: %s", agent, error)
             if isinstance(error, Failed) and error.code != "no_answer":
                 break
-        await anyio.sleep(RETRY_S)
+        await anyio.sleep(RETRY_S * 2**attempt)
     return {}
