@@ -17,7 +17,6 @@ import msgspec
 
 from kvnode.client import Written
 from kvnode.core.path import Path
-from kvnode.core.ticks import name_of
 
 RETURN_S: Final = 20.0
 """After an outage, the rules may need this long to be listening again."""
@@ -61,16 +60,16 @@ class BriefStates:
         self._returning_until = -math.inf
         self._begun: Final[dict[Path, tuple[BriefState, float]]] = {}
         """Each with the longest that it may last and still need an echo."""
-        self._flips: Final[dict[Path, deque[tuple[bool, Written, float, float]]]] = {}
-        """The value, the write, and the times of report and write."""
+        self._flips: Final[dict[Path, deque[tuple[bool, str, Written, float, float]]]] = {}
+        """The value, the node, the write, and the times of report and write."""
 
-    def on_write(self, path: Path, value: bool, written: Written, reported_at: float, now: float) -> None:
+    def on_write(self, path: Path, value: bool, node: str, written: Written, reported_at: float, now: float) -> None:
         """Take any on/off reading that has been written."""
         flips = self._flips.get(path)
         if flips is None:
             flips = self._flips[path] = deque(maxlen=MOST_FLIPS + 1)
         if not flips or flips[-1][0] is not value:
-            flips.append((value, written, min(reported_at, now), now))
+            flips.append((value, node, written, min(reported_at, now), now))
 
     def flips(self, path: Path, after: int, now: float) -> list[Flip]:
         """Return the changes whose stamps are above `after`, oldest first."""
@@ -79,7 +78,7 @@ class BriefStates:
         return [
             Flip(
                 value,
-                name_of(written.dot.inc),
+                node,
                 written.dot.tick,
                 written.stamp,
                 age_s=now - reported_at,
@@ -87,7 +86,7 @@ class BriefStates:
                 is_first=index == 0 and not is_full,
                 is_forgotten=index == 0 and is_full,
             )
-            for index, (value, written, reported_at, written_at) in enumerate(flips)
+            for index, (value, node, written, reported_at, written_at) in enumerate(flips)
             if written.stamp > after
         ]
 

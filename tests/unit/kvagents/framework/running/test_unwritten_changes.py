@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from pathlib import Path as FilePath
 
-from kvagents.framework.tree.unwritten_changes import parse
+from kvagents.framework.running.unwritten_changes import parse
 from kvnode.core.path import Path
 
 
