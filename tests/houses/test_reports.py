@@ -81,8 +81,16 @@ def test_a_leak_that_ends_while_the_mqtt_agent_is_away(how: str, role: str, rule
     """)
 
 
-@pytest.mark.parametrize(("kind", "role", "rules"), [("gpio", "contact", "cellar"), ("mqtt", "alarm", "attic")])
-def test_a_change_that_is_handed_on_late_opens_no_door(kind: str, role: str, rules: str) -> None:
+@pytest.mark.parametrize(
+    ("kind", "role", "rules", "outage"),
+    [
+        ("gpio", "contact", "cellar", "2 min"),
+        ("gpio", "contact", "attic", "20 s"),
+        ("mqtt", "alarm", "attic", "2 min"),
+        ("mqtt", "contact", "attic", "20 s"),
+    ],
+)
+def test_a_change_that_is_handed_on_late_opens_no_door(kind: str, role: str, rules: str, outage: str) -> None:
     play(f"""
         {house(kind, role, rules)}
         device motor mqtt on attic
@@ -91,7 +99,7 @@ def test_a_change_that_is_handed_on_late_opens_no_door(kind: str, role: str, rul
         run 15 min
         stop node@cellar
         {LEAK}
-        run 2 min
+        run {outage}
         start node@cellar
         run 60 s
         expect home.log = 12
