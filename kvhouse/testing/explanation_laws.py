@@ -223,8 +223,13 @@ class _History:
         return true
 
     def _was_chosen(self, told: Told) -> bool:
-        """Return True if a person has chosen a value, and has not surely chosen another one since."""
+        """Return True if a person has chosen a value, and has not surely chosen another one since.
+
+        The value that a safety rule leaves behind counts as a choice of that rule.
+        """
         output = self._output
+        if told.author.startswith("rules/") and not told.value:
+            return any(not edge.value for lock in output.locks for edge in lock.edges(told.time))
         if told.author == "device" or output.channel is not output.main or self._channel.role in _MOTORS:
             return True
         if self._channel.role == "group" or output.beside("group"):

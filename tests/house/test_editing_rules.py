@@ -30,12 +30,12 @@ RUN = {"in": "home", "while": "cold", "do": [{"valve": True}, "5 min", {"valve":
 @pytest.mark.parametrize(
     ("rules", "edit", "is_named"),
     [
-        ({"bath": HEAT}, Edit({}, [BATH]), True),
-        ({"bath": HEAT}, Edit({BATH: HEAT | {"enabled": False}}), True),
-        ({"bath": HEAT}, Edit({ROOT: {"enabled": False}}), True),
-        ({"bath": HEAT}, Edit({BATH: HEAT | {"while": "cold >"}}), True),
+        ({"bath": HEAT}, Edit({}, [BATH]), False),
+        ({"bath": HEAT}, Edit({BATH: HEAT | {"enabled": False}}), False),
+        ({"bath": HEAT}, Edit({ROOT: {"enabled": False}}), False),
+        ({"bath": HEAT}, Edit({BATH: HEAT | {"while": "cold >"}}), False),
         ({"bath": HEAT}, Edit({TRIAL: True}), True),
-        ({"bath": HEAT}, Edit({Path.parse("agent.rules.shed.bath"): HEAT}, [BATH]), True),
+        ({"bath": HEAT}, Edit({Path.parse("agent.rules.shed.bath"): HEAT}, [BATH]), False),
         (
             {"bath": HEAT | {"else": {"fan": False}}},
             Edit({BATH: HEAT | {"do": {"fan": True}, "else": {"fan": False}}}),

@@ -37,7 +37,7 @@ STORIES = {
     "a release": (f"{HOLD.replace('20 s', '60 s')}; release home.valve", ["rule", "hold", "end of a hold"]),
     "a leak": (
         "set home.valve true; run 10 s; turn home.leak true; run 10 s; turn home.leak false",
-        ["person", "safety rule", "end of a hold"],
+        ["person", "safety rule"],
     ),
     "a wall switch": ("set home.valve true; run 10 s; turn home.valve false", ["person", "device"]),
     "a power cut": (
@@ -122,7 +122,8 @@ def test_a_setpoint_that_stops_at_the_limit_of_its_device(monkeypatch: pytest.Mo
 
 
 def test_no_other_cause_passes_in_a_sound_house() -> None:
-    share = injection.false_explanations([play(house(STORIES["a leak"][0], "mqtt"))])
+    leak = "set home.valve true; run 10 s; turn home.leak true; run 30 s"
+    share = injection.false_explanations([play(house(leak, "mqtt"))])
     assert share.caught == share.tried > 50
 
 

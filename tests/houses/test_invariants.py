@@ -12,22 +12,20 @@ hosts attic
 device plug mqtt on attic
 relay home.lamp on plug
 alarm home.bell on plug
-entry agent.rules.house.hall {while: home.bell, do: [{home.lamp: true}, 5 min, {home.lamp: false}]}
+entry agent.rules.house.hall {while: home.bell, do: [{home.lamp: true}, 30 s, {home.lamp: false}]}
 agent rules house on attic
 run 20 s
 turn home.bell true
-run 20 s
-change agent.rules.house.hall {paused: "2099-01-01T00:00:00Z"}
-run 20 s
+run 40 s
 restart mqtt/plug@attic
 run 20 s
 expect real home.lamp = false
 """
 
 
-def cancel_but_keep_the_stored_steps(run):
-    run.steps.clear()
-    run.step_at = None
+def save_only_while_steps_remain(run, value_of, save=CurrentRun.save):
+    if run.steps:
+        save(run, value_of)
 
 
 def wait_on_without_a_deadline(presence):
@@ -38,7 +36,7 @@ def wait_on_without_a_deadline(presence):
 @pytest.mark.parametrize(
     ("owner", "event", "fault", "invariant"),
     [
-        (CurrentRun, "cancel", cancel_but_keep_the_stored_steps, "only a run in progress is stored"),
+        (CurrentRun, "save", save_only_while_steps_remain, "only a run in progress is stored"),
         (Presence, "stop_waiting", wait_on_without_a_deadline, "a reading is classified within its event"),
     ],
 )

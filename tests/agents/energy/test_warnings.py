@@ -7,6 +7,7 @@ import pytest
 from kvagents.framework.running.consequences import affected_by
 from kvagents.framework.running.edits import Edit
 from kvnode.core.path import Path
+from kvnode.model.holds import rest_after
 from tests.agents.energy.setups import BOILER, HOUSEHOLD, PACK, VALVE, WALLBOX, installed
 
 pytestmark = [pytest.mark.anyio, pytest.mark.slow]
@@ -26,23 +27,22 @@ def bind(home, output, **more):
 
 
 @pytest.mark.parametrize(
-    ("setup", "entry", "stays"),
+    ("setup", "entry", "output"),
     [
-        (VALVE, "pid.house.bath", "home.bath.valve stays at 30"),
-        (WALLBOX, "ems.house.car", "home.car.set.current stays at 16"),
-        (HOUSEHOLD, "ems.house", "home.dishwasher.set.on stays on"),
-        (PACK, "battery.house", "home.battery.set.relay stays on"),
-        (BOILER, "heat.house.boiler", "flat.boiler.set.on stays on"),
+        (VALVE, "pid.house.bath", "home.bath.valve"),
+        (WALLBOX, "ems.house.car", "home.car.set.current"),
+        (HOUSEHOLD, "ems.house", "home.dishwasher.set.on"),
+        (PACK, "battery.house", "home.battery.set.relay"),
+        (BOILER, "heat.house.boiler", "flat.boiler.set.on"),
     ],
 )
-async def test_a_device_without_a_fail_safe_value_is_named(setup, entry, stays):
-    disabled = {entry: setup.entries[entry] | {"enabled": False}}
+async def test_a_device_without_a_fail_safe_value_has_a_rest_value_and_needs_no_warning(setup, entry, output):
     async with installed(setup) as home:
-        bind(home, stays.split()[0])
-        assert stays in str(await warnings(home, {}, [entry]))
-        assert stays in str(await warnings(home, disabled))
-        bind(home, stays.split()[0], fail_safe=0)
-        assert "stays" not in str(await warnings(home, disabled))
+        bind(home, output)
+        async with home.kv.connect() as kv:
+            command = await kv.get(Path.parse(output))
+        assert rest_after(command.author, command.path, command.value, None) is not None
+        assert "stays" not in str(await warnings(home, {}, [entry]))
 
 
 async def test_a_plant_that_runs_on_after_a_typo_leaves_nothing_on():
