@@ -54,7 +54,8 @@ class Leases:
     async def set(self, values: Mapping[Path, Any], turn: Turn | None = None, rests: Rests = NO_RESTS) -> None:
         """Command these values, in answer to the device's `turn`, and release all others."""
         now = anyio.current_time()
-        if not (values or self._held) or ((values, turn, rests) == self._written and now < self._renew_at):
+        is_in_force = (values, turn, rests) == self._written and now < self._renew_at
+        if is_in_force or not (values or self._held):
             return
         targets = await self._targets(values)
         if targets is None:

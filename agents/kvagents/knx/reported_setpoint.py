@@ -70,7 +70,8 @@ class ReportedSetpoint(ServedPoint):
 
     def _hear_command(self, heard: Heard) -> None:
         is_driven = self.point.path in self._link.outputs.drivers
-        if self.point.shift is None and is_driven and heard.payload is not None and not heard.is_answer:
+        is_absolute = is_driven and self.point.shift is None
+        if is_absolute and heard.payload is not None and not heard.is_answer:
             with suppress(ValueError):
                 self._written = self._written._replace(last=self.point.datapoint.decode(heard.payload))
                 self._end_doubt()

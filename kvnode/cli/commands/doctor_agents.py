@@ -56,7 +56,7 @@ async def agent_findings(client: Client) -> list[Finding]:
     findings = []
     for check in checks:
         try:
-            findings += [found async for found in check(client)]
+            findings += [finding async for finding in check(client)]
         except Refused as refusal:
             if refusal.code != _OUTSIDE_VIEW:
                 raise
@@ -207,5 +207,5 @@ async def _far_rules(client: Client) -> AsyncIterator[Finding]:
             command, decision = Path(row.path[len(COMMANDS) + 2 :]), Decision.from_record(row.value)
             for agent in sorted(setters.get(command, ())) if decision and decision.fail_safe else ():
                 output = command.parent if command[-1] == "set" else command
-                if found := far_rules(output, [row.node], agent, hosts.get(agent, ())):
-                    yield "warning", "agents", *found
+                if advice := far_rules(output, [row.node], agent, hosts.get(agent, ())):
+                    yield "warning", "agents", *advice

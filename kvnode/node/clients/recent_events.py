@@ -70,7 +70,8 @@ class KeptReports:
         """Return True if a local client's event must be kept."""
         if self._kept:
             self._forget_old(now)
-        return event.path[0] != "@" and (LATE in event.author or (sender.is_dated and now < self._returning_until))
+        may_be_missed = sender.is_dated and now < self._returning_until
+        return event.path[0] != "@" and (LATE in event.author or may_be_missed)
 
     def add(self, event: Event, sender: Sender, peers: dict[str, int], now: int) -> None:
         """Keep an event that has been sent to these sessions of peers."""

@@ -95,7 +95,8 @@ class Drops:
         return None if self._low is None or now < self.due else self._pass(self._low)
 
     def _is_drop(self, level: float, value: float, *, is_zero: bool) -> bool:
-        if value >= level or level <= 0 or (self._kind == "count" and level < SMALL_COUNT):
+        may_fall = level <= 0 or (self._kind == "count" and level < SMALL_COUNT)
+        if value >= level or may_fall:
             return False
         return is_zero or value < (1 - NOISE) * level
 

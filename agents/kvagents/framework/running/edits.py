@@ -185,7 +185,8 @@ async def _as_it_stays(kv: Client, output: Unowned) -> Unowned | None:
     with suppress(Refused):
         state = await kv.point(output.path)
         value = None if state.reading is None else state.reading.value
-        is_on = value is True or (output.value.is_level and isinstance(value, (int, float)) and value)
+        is_level = output.value.is_level and isinstance(value, (int, float))
+        is_on = value is True or (is_level and value)
         if is_on and not _is_ended(state, output.value):
             return output._replace(value=value)
     return None

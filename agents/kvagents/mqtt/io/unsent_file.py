@@ -103,7 +103,7 @@ class UnsentFile:
                 await self._save(is_last=True)
 
     async def _save(self, *, is_last: bool = False) -> None:
-        unsent = {_key_of(one): one for one in self._upstream.unsent()}
+        unsent = {_key_of(message): message for message in self._upstream.unsent()}
         topics = set(self._upstream.outbox.losses.unrecorded)
         try:
             if topics != self._saved_topics:  # first, so that a dropped message is in one file or the other
@@ -119,7 +119,7 @@ class UnsentFile:
         saved = None if is_last else self._saved  # which of them may have arrived is known only now
         self._saved = None
         if unsent:
-            new = [_row_of(key, one) for key, one in unsent.items() if saved is None or key not in saved]
+            new = [_row_of(key, message) for key, message in unsent.items() if saved is None or key not in saved]
             gone = None if saved is None else saved - unsent.keys()
             await to_thread.run_sync(self._write, new, gone, _booted_at() if is_last else None)
         else:

@@ -83,7 +83,8 @@ class Bid:
     def is_upheld(self) -> bool:
         """True for a value in force that a state rule, a week or a running sequence answers for."""
         want = self.want
-        if want.is_waiting or want.postponed or want.replaced or want.is_restored or self.needs_cause:
+        is_in_force = not (want.is_waiting or want.postponed or want.replaced)
+        if not is_in_force or want.is_restored or self.needs_cause:
             return False
         return self.rule.is_state or self.is_mid_run or bool(self.running.slot_values())
 

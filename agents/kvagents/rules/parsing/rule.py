@@ -525,7 +525,8 @@ class Rule:
         Examples are ``while: temp > 21, do: {heater: false}, else: {heater: true}``, and a branch after ``when: temp``.
         """
         follows_week = not self.is_state and bool(self.weeks)
-        if self.is_safety or self.computes or not (follows_week or self.sensed & _CLIMATE):
+        regulates = follows_week or self.sensed & _CLIMATE
+        if self.is_safety or self.computes or not regulates:
             return frozenset()
         in_do = [act for step in self.do for act in step.acts if isinstance(act, Write)]
         starting = self.else_writes if self.is_state else in_do
