@@ -104,6 +104,9 @@ class Follower:
     def next_id(self) -> int:
         return 7
 
+    def steady(self) -> float:
+        return 0.0
+
     def send(self, message: p.Message) -> None:
         if self.at is not None:
             self.sent.append(message)

@@ -178,7 +178,9 @@ def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
     assert {f.name for f in recorded} >= requests | answers
 
 
-REVIEWED: dict[tuple[str, ...], str] = {}
+REVIEWED: dict[tuple[str, ...], str] = {
+    ("Events", "away_ms"): "it is ignored, so the stream misses the events of its absence, as it did then",
+}
 """The fields that requests have gained since the last release, and what becomes of each at a node of that release."""
 
 

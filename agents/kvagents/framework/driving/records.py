@@ -35,7 +35,7 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     if traits.rules.fail_safe is NOTHING and saved.renew_within is None:
         part.watchdog.await_rest(saved.rest)
     if saved.stays and saved.safety is not None and saved.via is None:
-        part.received.staying = SafetyHold(traits.src, saved.safety, saved.afterwards, stays=True)
+        part.received.remember(SafetyHold(traits.src, saved.safety, saved.afterwards, stays=True))
     if saved.safety is not None or saved.safety_due:
         part.losses.lose_value(Loss.SAFETY_HOLD)
     return part

@@ -55,8 +55,8 @@ class Safety:
                 slots.safety = None
                 if hold is not None:
                     _fill_safety_slot(part, hold)
-            elif slots.safety is not None:
-                slots.safety.hold = hold  # what follows it may have changed
+            elif (target := slots.safety) is not None:
+                target.hold = hold  # what follows it may have changed
 
     def agrees(self, part: PartState, value: Any) -> bool:
         """Return True if a value asks for what the holds demand anyway. The pulse of a gate's relay never does."""

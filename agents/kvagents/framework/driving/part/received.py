@@ -47,6 +47,10 @@ class Received:
         """Keep a wish from ever being carried out again."""
         self.outdated = wish.dot
 
+    def remember(self, staying: SafetyHold) -> None:
+        """Take the hold that the record of an earlier run names, in case it has ended since."""
+        self.staying = staying
+
     def take_hold(self, hold: SafetyHold | None) -> bool:
         """Take the safety hold, or None. Return True for a change."""
         self.knows_holds = True
