@@ -30,6 +30,7 @@ from kvnode.codec.client import cost_of
 from kvnode.core.path import Path, PathError, Pattern
 
 from . import records
+from .advice import AsyncOnly
 from .arguments import path_of
 from .errors import UNKNOWN, KvError, Refused, refused, unavailable
 from .inbox import NewestInbox
@@ -37,7 +38,6 @@ from .items import ABSENT, NO_DOT, Absent, AnyPath, Change, Gap, Uptodate, Writt
 from .liveness import while_node_answers
 from .resume import Item
 from .session import Session
-from .stream_forms import AsyncOnly
 from .streams import RESUME_WAIT_S, Scope, WatchStream
 from .time_limits import time_left, time_limit
 

@@ -17,11 +17,11 @@ from typing import Final, Self
 from kvnode.codec.client_messages import Ranges
 from kvnode.core.path import Path
 
+from .advice import AsyncOnly, opened_before
 from .guard import Dots
 from .guarded_watch import GuardedWatch
 from .items import Change, Uptodate, gone
 from .resume import Item
-from .stream_forms import AsyncOnly, opened_before
 from .streams import Scope, WatchStream
 
 _UNHANDLED: Final = "unhandled"

@@ -8,13 +8,13 @@ from typing import Final, Generic, Self, TypeVar, Unpack
 
 from kvnode.core.path import Path
 
+from .advice import BlockingOnly
 from .api import Client
 from .errors import Closed
 from .host import ThreadBridge
 from .items import AnyPath, Change, Written
 from .keywords import DeleteOptions, SetOptions
 from .mirror import LiveMirror, Unfit, Update
-from .stream_forms import BlockingOnly
 
 T = TypeVar("T")
 V = TypeVar("V")

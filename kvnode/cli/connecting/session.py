@@ -14,6 +14,7 @@ from kvnode.cli.connecting.address import is_served, node_address
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.settings import GlobalOptions
 from kvnode.data.catching_up import catching_up
+from kvnode.data.system.user_folders import has_own_key
 
 if TYPE_CHECKING:
     from kvnode.client import Client
@@ -129,10 +130,13 @@ def shuts_us_out(address: str, error: BaseException) -> bool:
 @asynccontextmanager
 async def open_client(address: str, timeout_s: float) -> AsyncIterator[Client]:
     """Connect a client. Tests replace this function with a fake."""
-    from kvnode.cli.trust.key_files import own_identity
     from kvnode.client import KvError, connect
 
-    identity = None if address.startswith("unix:") else own_identity()
+    identity = None
+    if not address.startswith("unix:") and has_own_key(os.environ):
+        from kvnode.cli.trust.key_files import own_identity
+
+        identity = own_identity()
     async with connect(address, author=AUTHOR, timeout=timeout_s, identity=identity) as client:
         yield client
         if client.user is not None and client.trust.listed:

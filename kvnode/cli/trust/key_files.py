@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kvnode.cli.errors import Exit, reported
-from kvnode.data.system.user_folders import config_home, own_key_folder
+from kvnode.data.system.user_folders import config_home, has_own_key, own_key_folder
 
 if TYPE_CHECKING:
     from kvnode.security.identity import Identity
@@ -24,10 +24,9 @@ def admin_folder(environ: Mapping[str, str] = os.environ) -> Path:
 
 def own_identity() -> Identity | None:
     """Load the user's key and trust set, or return None if there is no key. Raises CliError for damaged files."""
-    folder = own_key_folder(os.environ)
-    if not (folder / "key.pem").exists():
+    if not has_own_key(os.environ):
         return None  # the usual case, which needs no imports
     from kvnode.security.identity import Identity, IdentityError
 
     with reported(IdentityError, code=Exit.FAILED):
-        return Identity.load(folder)
+        return Identity.load(own_key_folder(os.environ))

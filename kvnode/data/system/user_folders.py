@@ -71,3 +71,8 @@ def _home(environ: Mapping[str, str]) -> Path:
         return Path(environ.get("HOME") or Path.home())
     except RuntimeError:  # a user id without an account, as in containers
         return Path("/nonexistent")
+
+
+def has_own_key(environ: Mapping[str, str]) -> bool:
+    """Return True if the user has a key in :func:`own_key_folder`."""
+    return (own_key_folder(environ) / "key.pem").exists()

@@ -172,6 +172,7 @@ async def test_the_agent_reads_and_switches(node: NodeProcess, bench: Bench):
             await until(kv, Path.parse(path), lambda value: value == wanted and type(value) is type(wanted))
 
         agent = Agent(OneWire(), "attic", kv, policy=QUICK)
+        bench.counts["counters.B"] = 7
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(agent.run)
             await reads("home.water.counters.A", 41)
@@ -186,8 +187,8 @@ async def test_the_agent_reads_and_switches(node: NodeProcess, bench: Bench):
             record = await until(kv, Path.parse("@.errors.onewire.attic.io.pump.command"), bool)
             assert "no entry for half" in record["message"]
             bench.counts["counters.A"] += 1
-            bench.counts["counters.B"] = 7
-            await reads("home.water.counters.B", 7)
+            bench.counts["counters.B"] = 2**32 - 1
+            await reads("home.water.counters.B", 2**32 - 1)
             assert (await kv.get("home.water.counters.A")).value == 41, "within the delta"
             tasks.cancel_scope.cancel()
         assert bench.eight.outputs == 0b1111_1111, "the fail-safe value"

@@ -308,7 +308,7 @@ def test_a_grant_on_the_house_is_enough_for_quality_and_outcomes(secured, chip):
 
 def test_hold_release_and_a_safety_rule(house):
     follow = {"in": "home", "while": "dark", "do": {"lamp": True}, "else": {"lamp": False}}
-    fire = {"in": "home", "while": "smoke", "level": "safety", "do": {"lamp": True}}
+    fire = {"in": "home", "while": "smoke", "level": "safety", "do": {"lamp": True}, "else": {"restore": "lamp"}}
     loop = {"input": "home.temp", "goal": 22, "output": "home.valve", "kp": 20, "interval": 0.2}
     entries = {"agent.rules.house.follow": follow, "agent.rules.house.fire": fire, "agent.pid.house.bath": loop}
     for path, value in (entries | {"home.dark": True, "home.smoke": False, "home.temp": 21}).items():
