@@ -135,6 +135,7 @@ def _chosen_values(output: Demands, time: float) -> list[Any]:
     since = confirmed[-1].time - COMMAND_AGE_S
     values = [command.value for command in commands if command.time >= since]
     values += [move.value for move in output.channel.moves[1:] if move.cause != "agent" and since <= move.time <= time]
+    values += [False] if output.may_stay_locked(since, time) else []
     is_exact = output.channel.role == "relay" or all(_is_allowed(output.channel, value or 0) for value in values)
     return values if is_exact and None not in values else []
 

@@ -147,6 +147,12 @@ class Demands:
         """Return True if a safety rule may be in force."""
         return any(True in lock.levels(time) for lock in self.locks)
 
+    def may_stay_locked(self, since: float, time: float) -> bool:
+        """Return True if the rule of a leak may have ended between these times. Its value then counts as a choice."""
+        leaks = (lock for lock in self.locks if "leak" in lock.sensor.path)
+        ends = (lock.route.deadline(edge.time) for lock in leaks for edge in lock.edges(time) if not edge.value)
+        return any(end >= since for end in ends)
+
     # -- people ----------------------------------------------------------------------------------------------------
 
     def touched_until(self, time: float, but: Command | None = None) -> float:

@@ -229,7 +229,7 @@ class _History:
         """
         output = self._output
         if told.author.startswith("rules/") and not told.value:
-            return any(not edge.value for lock in output.locks for edge in lock.edges(told.time))
+            return output.may_stay_locked(0, told.time)
         if told.author == "device" or output.channel is not output.main or self._channel.role in _MOTORS:
             return True
         if self._channel.role == "group" or output.beside("group"):
