@@ -159,7 +159,7 @@ def test_a_namesake_gets_its_own_name(real_house: RealHouse, owner: Reader) -> N
     with NodeProcess("attic", real_house.root) as attic:
         put(attic, "notes.goal", 20)
         with NodeProcess("attic", real_house.root / "other", peers=[attic.address]):
-            owner.reads("a name and a data folder of its own", *doctor(attic))
+            owner.reads("give the clone a name and a data folder of its own", *doctor(attic))
         with NodeProcess("cellar", real_house.root / "other", peers=[attic.address]) as cellar:
             wait_for_value(cellar, "notes.goal", 20)
             assert linked(attic) == {"cellar"}
