@@ -36,7 +36,9 @@ async def require_connection(link: Link, output: Output, topics: Collection[str]
     """
     if not topics or link.is_leaving:
         return
-    part = link.outputs.machine(output).parts[output.path]
+    part = link.outputs.machine(output).parts.get(output.path)
+    if part is None:  # a trial has taken the output, and lets only the end of a run through
+        return
     has_motor = part.traits.profile.has_motor
     if not has_motor and output.path not in link.outputs.moving_doors:
         return
