@@ -70,17 +70,17 @@ def local_node(environ: Mapping[str, str]) -> str:
         return _only(served or [folders[0] / "house.sock"])
     if not served and (container := node_socket(environ)):
         return f"unix:{container}"
-    found = [path for path in served if os.access(path, os.W_OK)]
-    if served and not found and not answers(DEFAULT_ADDRESS):
+    usable = [path for path in served if os.access(path, os.W_OK)]
+    if served and not usable and not answers(DEFAULT_ADDRESS):
         raise ServiceError(_other_user_hint(served[0]), UNREACHABLE)
     if not served:
         from kvnode.service.house_sockets import house_socket_dirs
 
         houses = local_sockets(house_socket_dirs(environ))
         if houses and not answers(DEFAULT_ADDRESS):
-            found = houses
-    own = [path for path in found if path.parent == socket_folder(environ)]
-    return _only(own or found) if found else DEFAULT_ADDRESS
+            usable = houses
+    own = [path for path in usable if path.parent == socket_folder(environ)]
+    return _only(own or usable) if usable else DEFAULT_ADDRESS
 
 
 def _only(sockets: Sequence[Path]) -> str:
@@ -116,5 +116,6 @@ def _listens_at(name: str) -> str:
         lines = read_text(Path(CONFIGS) / f"{name}.yaml").splitlines()
     except (OSError, ValueError):
         return ""
-    found = [line.partition(":")[2].strip().strip("\"'") for line in lines if line.startswith("listen:")]
-    return found[0] if found and not found[0].startswith(("0.0.0.0", "[::]")) else ""  # noqa: S104
+    addresses = (line.partition(":")[2].strip().strip("\"'") for line in lines if line.startswith("listen:"))
+    address = next(addresses, "")
+    return "" if address.startswith(("0.0.0.0", "[::]")) else address  # noqa: S104  # a wildcard cannot be dialled

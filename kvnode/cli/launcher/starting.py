@@ -100,4 +100,4 @@ def _spawn(helper: Helper, lock_fd: int) -> None:
             env=helper.variables,
             start_new_session=True,  # posix_spawn lacks this in the Pythons of conda and uv
         )
-    process.returncode = 0  # it outlives us, which is no reason for a warning
+    process.returncode = 0  # it is meant to outlive us, so suppress the ResourceWarning

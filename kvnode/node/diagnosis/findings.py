@@ -179,7 +179,9 @@ def of_peers(peers: Sequence[Mapping[str, Any]], members: Container[str] | None 
     told = {row["name"] for row in peers if row["state"] == "linked"} - {""}
     has_only_lines = all(row["address"].startswith("serial:") for row in peers if row["state"] == "linked")
     for row in peers:
-        name, lag, error = row["name"], row["lag"], str(row.get("error", ""))
+        name = row["name"]
+        lag = row["lag"]
+        error = str(row.get("error", ""))
         if row["state"] == "linked" and lag is not None and lag > LAG_WARNING:
             what = f"{name} is linked, but {lag} changes are not known to be on its disk"
             yield Finding("warning", "lag", what, f"run kv doctor on {name}, to see whether its store works")

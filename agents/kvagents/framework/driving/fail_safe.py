@@ -98,7 +98,7 @@ def rest(part: PartState) -> None:
 
 
 def parting_value(device: DeviceState, part: PartState) -> Any:
-    """Return the last value for a device that is no longer configured, or NOTHING to leave it as it is.
+    """Return the final value for a removed device, or NOTHING to leave it unchanged.
 
     What a person has set stays, unless there is a fail-safe value. So does a safety hold's value, unless that is "on"
     and would not have stayed.

@@ -62,7 +62,7 @@ class Drops:
 
     @property
     def due(self) -> float:
-        """The time at which the reading that is held back will pass, or infinity if there is none."""
+        """When the withheld reading will pass, or infinity if there is none."""
         low = self._low
         if low is None:
             return math.inf

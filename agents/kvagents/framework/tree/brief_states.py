@@ -29,7 +29,7 @@ MOST_FLIPS: Final = 20
 
 
 class Flip(msgspec.Struct, frozen=True):
-    """The write that has changed an on/off reading, as the rules are told of it."""
+    """One change of an on/off reading, as reported to the rules."""
 
     value: bool
     node: str

@@ -55,6 +55,8 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
     for path, setting in state.footprint.items():
         if setting.is_dropped:
             continue
+        if path in state.wants and setting.value == setting.end:  # a rule that was retired has come back
+            setting.value = state.wants[path].value
         write = later.get(path)
         setting.is_temporary = write is not None
         setting.is_override = write is not None and isinstance(write.value, Earlier)
