@@ -66,6 +66,7 @@ RULES: Final = """\
   with `NO_COLOR` or `TERM=dumb`.
 * If its output pipe is closed, `kv` exits silently with code 0. Other output errors, such as a full disk, exit with
   code 70. Writes that the command has already made stay in effect.
+* A command that writes in several steps says how far it has got if an error, Ctrl-C, SIGTERM or SIGHUP stops it.
 
 ### Exit codes
 

@@ -5,8 +5,9 @@
             with portion("writing", len(batch), "value"):
                 await client.batch(batch)
 
-Each :func:`step` or :func:`portion` holds one request, so it ends in one of three ways: done, not done, or in doubt
-because no answer has come. Outside of :func:`halfway` they do nothing, so programs can share the code of commands.
+Each :func:`step` or :func:`portion` holds one request, so it ends in one of four ways: done, not done, in doubt
+because no answer has come, or unsaved because the node's disk has failed. Outside of :func:`halfway` they do nothing,
+so programs can share the code of commands.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from enum import Enum, auto
 from typing import Final
 
 from kvnode.cli.errors import Exit, complain, explain, unwrap
-from kvnode.client.errors import NOT_DONE, Unavailable
+from kvnode.cli.termination import last_words
+from kvnode.client.errors import NOT_DONE, AckTimeout, StoreUnavailable, Unavailable
 from kvnode.data.text.plural import counted
 
 AGAIN: Final = "run it again for the rest"
@@ -30,6 +32,7 @@ class _Ending(Enum):
     DONE = auto()
     NOT_DONE = auto()
     IN_DOUBT = auto()
+    UNSAVED = auto()
 
 
 @dataclass(slots=True)
@@ -43,6 +46,9 @@ class Work:
     last: object = None
     """The last thing that has been counted."""
     in_doubt: str | None = None
+    """The request that has no answer yet, or has had none."""
+    unsaved: str | None = None
+    """The request that has taken effect only in the node's memory."""
 
     def report(self) -> str | None:
         """Say how far the command has got, unless it has changed nothing."""
@@ -52,6 +58,8 @@ class Work:
             clauses.append(f"after {' and '.join(done)}{'' if self.last is None else f', up to {self.last}'}")
         if self.in_doubt is not None:
             clauses.append(f"while {self.in_doubt}, which may have succeeded")
+        if self.unsaved is not None:
+            clauses.append(f"while {self.unsaved}, which the node has applied but not saved")
         return f"stopped {', and '.join(clauses)}; {self.advice}" if clauses else None
 
 
@@ -66,11 +74,16 @@ def halfway(advice: str = AGAIN) -> Iterator[Work]:
         return
     work = Work(advice)
     token = _work.set(work)
-    try:
-        yield work
-    except BaseException:
+
+    def say() -> None:
         if report := work.report():
             complain(report)
+
+    try:
+        with last_words(say):
+            yield work
+    except BaseException:
+        say()
         raise
     finally:
         _work.reset(token)
@@ -101,21 +114,30 @@ def undone(doing: str) -> None:
 @contextmanager
 def _attempt(doing: str, record: Callable[[Work], None]) -> Iterator[None]:
     work = _work.get() or Work("")
+    earlier_doubt = work.in_doubt
+    work.in_doubt = doing
+    ending = _Ending.DONE
     try:
         yield
     except BaseException as error:
         ending = _ending_of(unwrap(error))
+        raise
+    finally:
         if ending is _Ending.DONE:
             record(work)
-        elif ending is _Ending.IN_DOUBT:
-            work.in_doubt = doing
-        raise
-    record(work)
+        elif ending is _Ending.UNSAVED:
+            work.unsaved = doing
+        if ending is not _Ending.IN_DOUBT:
+            work.in_doubt = earlier_doubt
 
 
 def _ending_of(error: BaseException) -> _Ending:
     if isinstance(error, Unavailable):
         return _Ending.NOT_DONE if error.outcome == NOT_DONE else _Ending.IN_DOUBT
+    if isinstance(error, StoreUnavailable):
+        return _Ending.UNSAVED if error.dots else _Ending.NOT_DONE
+    if isinstance(error, AckTimeout) and error.fields.get("level") == "disk":
+        return _Ending.UNSAVED
     if isinstance(error, OSError) and not isinstance(error, TimeoutError):
         return _Ending.NOT_DONE
     code, _ = explain(error)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import resource
 import signal
 import subprocess
 import sys
@@ -28,6 +29,7 @@ from tests.support.nodes import wait_for
 Kv = Callable[..., Result]
 ROWS = [{"path": f"d.k{number:04}", "value": number} for number in range(600)]
 BAD = {"path": "d.bad"}
+UNSAVED = "after writing 2 values, up to b, and while writing 3 values, which the node has applied but not saved;"
 
 
 def as_lines(rows: list[dict]) -> str:
@@ -50,6 +52,9 @@ FORMATS = {
         (errors.unavailable("gone"), "after writing 2 values, up to b;"),
         (OSError(28, "full"), "after writing 2 values, up to b;"),
         (errors.error("ack_timeout", "late"), "after writing 5 values, up to e;"),
+        (errors.error("store_unavailable", "full"), "after writing 2 values, up to b;"),
+        (errors.error("store_unavailable", "full", {"dots": [("a", 1)]}), UNSAVED),
+        (errors.error("ack_timeout", "late", {"level": "disk"}), UNSAVED),
         (errors.unavailable("gone", errors.UNKNOWN), "up to b, and while writing 3 values, which may have succeeded;"),
         (CliError("no answer", Exit.UNREACHABLE), "which may have succeeded"),
         (asyncio.CancelledError(), "which may have succeeded"),
@@ -121,7 +126,7 @@ def test_standard_input(node: NodeProcess, tmp_path: Path) -> None:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("cause", ["ctrl-c", "node"])
+@pytest.mark.parametrize("cause", ["SIGINT", "SIGTERM", "node"])
 def test_an_interrupted_load(node: NodeProcess, cause: str) -> None:
     with start(node, "load", "-", "--timeout", "1") as load:
         for rows in (ROWS[:-1], ROWS[-1:]):  # the second batch shows that the first has been answered
@@ -132,11 +137,52 @@ def test_an_interrupted_load(node: NodeProcess, cause: str) -> None:
             node.terminate()
             _, said = load.communicate(as_lines([{"path": "d.more", "value": 1}]))
         else:
-            load.send_signal(signal.SIGINT)
+            load.send_signal(signal.Signals[cause])
             said = load.stderr.read()
-    assert load.returncode == (3 if cause == "node" else 130)
+    assert load.returncode == {"node": 3, "SIGINT": 130, "SIGTERM": -signal.SIGTERM}[cause]
     is_last_in_doubt = "599 values, up to d.k0598, and while writing 1 value, which may have succeeded" in said
     assert "stopped after writing 600 values, up to d.k0599;" in said or is_last_in_doubt
+
+
+STUCK = """
+import asyncio, signal, time
+from kvnode.cli import termination
+from kvnode.cli.halfway import halfway, step
+
+async def main():
+    with halfway(), step("copying"):
+        signal.raise_signal(signal.SIGHUP)
+        time.sleep(600)
+
+termination.GRACE_S = 0.5
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+asyncio.run(main())
+"""
+
+
+@pytest.mark.integration
+def test_a_signal_ends_a_command_that_is_stuck() -> None:
+    done = subprocess.run([sys.executable, "-c", STUCK], capture_output=True, text=True, check=False)
+    assert done.returncode == -signal.SIGHUP
+    assert done.stderr == "kv: stopped while copying, which may have succeeded; run it again for the rest\n"
+
+
+@pytest.mark.integration
+def test_a_load_counts_only_what_a_full_disk_has_saved(node: NodeProcess, kv_here: Kv, tmp_path: Path) -> None:
+    def load(rows: str, *options: str) -> Result:
+        (tmp_path / "f").write_text(rows)
+        return kv_here("load", str(tmp_path / "f"), *options, "--node", node.address)
+
+    assert load(as_lines(ROWS[:10])).code == 0
+    _, most = resource.prlimit(node.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(node.pid, resource.RLIMIT_FSIZE, (1, most))
+    assert "stopped while writing 246 values, which the node has applied but not saved" in load(as_lines(ROWS)).err
+    assert "stopped" not in load(as_lines(ROWS)).err
+    records = kv_here("dump", "d", "--records", "--node", node.address).out
+    for done in (load(as_lines(ROWS[:256])), load(records, "--versions")):
+        assert (done.code, done.out) == (5, "")
+        assert "may not have saved them" in done.err
+    assert "344 written, 256 unchanged" in load(as_lines(ROWS), "--ack", "memory").out
 
 
 @pytest.mark.integration

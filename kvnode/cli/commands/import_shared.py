@@ -11,7 +11,7 @@ import asyncclick as click
 from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.checks.loaded_entries import LoadedEntries
 from kvnode.cli.console import Console
-from kvnode.cli.entries.loading import Counts, Loader
+from kvnode.cli.entries.loading import Counts, Loader, await_saved
 from kvnode.cli.halfway import halfway
 from kvnode.cli.inputs.lines import Item
 from kvnode.cli.output.progress import Progress
@@ -56,6 +56,7 @@ async def write_values(
     async with console.session() as link:
         with halfway(), Progress(counts.paths) as progress:
             await Loader(link, counts, ack, advance, refused, importer).write(loaded.noting(items()))
+        await await_saved(link, ack)
         await loaded.report(link)
     return counts
 

@@ -22,7 +22,7 @@ from kvnode.cli.checks.loaded_entries import LoadedEntries
 from kvnode.cli.command import command
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.entries.loading import BATCH_BYTES, BATCH_PATHS, Counts, Loader
+from kvnode.cli.entries.loading import BATCH_BYTES, BATCH_PATHS, Counts, Loader, await_saved
 from kvnode.cli.errors import CliError, complain
 from kvnode.cli.halfway import AGAIN, halfway, portion
 from kvnode.cli.inputs.file_rows import rows_of
@@ -89,6 +89,7 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
                 else:
                     items = _items(rows_of(fd, name, check=check), counts, slashes, may_be_live=False)
                     await Loader(link, counts, ack, told).write(loaded.noting(items))
+            await await_saved(link, ack)
             await loaded.report(link)
     out.one(asdict(counts), lambda: _summary(counts, versions))
     if slashes and out.human:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 BATCH_PATHS: Final = 256
 BATCH_BYTES: Final = 1 << 20
+POLL_S: Final = 0.01
 
 
 @dataclass(slots=True)
@@ -215,6 +216,24 @@ class Loader:
                 raise
             return Path.parse(path), exc
         return None
+
+
+async def await_saved(link: CommandSession, ack: str) -> None:
+    """Wait until the node's disk has all that the node holds now, if `ack` asks for that. Raises CliError.
+
+    A load gets no acknowledgement for restored versions, nor for unchanged values, which an earlier attempt may have
+    left in the node's memory.
+    """
+    if ack not in ("disk", "all"):
+        return
+    with link.limit(extra_s=WRITE_GRACE_S):
+        first = store = (await link.client.status()).get("store", {})
+        while store.get("pending") and store["commits"] < first["commits"] + 2:  # one may have begun earlier
+            if store["error"]:
+                unsaved = "the node has the values in its memory, but may not have saved them"
+                raise CliError(f"{unsaved}: its store is failing: {store['error']}", Exit.ACK_TIMEOUT)
+            await anyio.sleep(POLL_S)
+            store = (await link.client.status())["store"]
 
 
 def _put(item: Item) -> Put:

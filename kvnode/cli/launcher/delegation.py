@@ -19,7 +19,8 @@ MOST_FILES = 250
 """Linux passes 253 descriptors in one message."""
 INT_BYTES = 4
 _STOPS = (_signal.SIGTSTP, _signal.SIGTTIN, _signal.SIGTTOU)
-_FORWARDED = (_signal.SIGINT, *_STOPS)
+_TERMINATIONS = (_signal.SIGTERM, _signal.SIGHUP)
+_FORWARDED = (_signal.SIGINT, *_TERMINATIONS, *_STOPS)
 """Any other signal that matters kills the launcher, and with it the worker."""
 _FAILED = 70
 
@@ -90,7 +91,7 @@ class _Worker:
 
     def __init__(self, pid: int) -> None:
         self._pid = pid
-        self._is_interrupted = False
+        self._interrupted_by = 0
         self.has_begun = False
 
     def begin(self, line: _socket.socket, files: list[int], folder: int) -> None:
@@ -117,24 +118,26 @@ class _Worker:
         if code:
             _receive(line)  # until it has ended, a thread of the worker might read what is typed for the shell
             os._exit(code[0])
-        if self._is_interrupted:
-            _signal.signal(_signal.SIGINT, _signal.SIG_DFL)
-            _signal.raise_signal(_signal.SIGINT)
+        if self._interrupted_by:
+            _signal.signal(self._interrupted_by, _signal.SIG_DFL)
+            _signal.raise_signal(self._interrupted_by)
         try:
             os.write(2, b"kv: the process that ran this command was killed; a write may or may not have been applied\n")
         finally:
             os._exit(_FAILED)
 
     def _interrupt(self, number: int, _: object) -> None:
-        self._is_interrupted = True
+        self._interrupted_by = number
         self._send(number)
+        if number in _TERMINATIONS:
+            self._send(_signal.SIGCONT)
 
     def _suspend(self, number: int, _: object) -> None:
         """Stop both processes, until the shell continues this one."""
         self._send(_signal.SIGSTOP)
         _signal.signal(number, _signal.SIG_DFL)
         _signal.raise_signal(number)
-        while needs_job_control():  # continued with bg
+        while self._interrupted_by not in _TERMINATIONS and needs_job_control():  # continued with bg
             _signal.raise_signal(_signal.SIGSTOP)
         _signal.signal(number, self._suspend)
         self._send(_signal.SIGCONT)

@@ -4,6 +4,7 @@ import fcntl
 import os
 import signal
 import struct
+import subprocess
 import termios
 from contextlib import suppress
 
@@ -11,8 +12,8 @@ import pexpect
 import pytest
 
 from bench.warm import end, workers_of
-from tests.support.nodes import put, wait_for
-from tests.support.warm_kv import WAIT_S, state_of
+from tests.support.nodes import ask, put, wait_for
+from tests.support.warm_kv import KV, WAIT_S, state_of
 
 pytestmark = pytest.mark.integration
 PROMPT = "READY> "
@@ -24,6 +25,17 @@ def test_a_signal_ends_the_worker_too(user, number):
         watch.send_signal(number)
         assert watch.communicate(timeout=WAIT_S) == (b"", b"")  # nobody holds the pipes
     assert watch.returncode == (0 if number == signal.SIGINT else -number)
+    assert not user.cold_runs()
+
+
+def test_a_deletion_that_a_signal_ends_says_how_far_it_has_got(user, node):
+    put(node, "t.halfway.a", 1)
+    command = [KV, "delete", "-r", "t.halfway", "--yes", "--ack", "peer:1", "--timeout", "60"]  # there is no peer
+    with subprocess.Popen(command, env=user.env, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as delete:
+        wait_for(lambda: ask(node, lambda kv: kv.children("t.halfway")) == [], "the value is gone")
+        delete.terminate()
+        assert b"stopped while deleting 1 value, which may have succeeded" in delete.stderr.read()
+    assert delete.returncode == -signal.SIGTERM
     assert not user.cold_runs()
 
 
