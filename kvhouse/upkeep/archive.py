@@ -38,6 +38,7 @@ from kvnode.cli.errors import CliError, complain, usage
 from kvnode.cli.halfway import halfway, portion
 from kvnode.cli.trust.key_files import admin_folder
 from kvnode.cli.trust.owner_link import link_file, page_of_link
+from kvnode.data.system.database_rescue import ASIDE_PREFIX
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
 from kvnode.service.installation import Installation
 from kvnode.store.backup import restore
@@ -142,6 +143,8 @@ def stream_backup(
         for file in _files(folder, links=int(top == "agents")):
             inner = file.relative_to(folder)
             if top == "node" and any(file.absolute().is_relative_to(other) for other in within_node):
+                continue
+            if top in ("node", "agents") and inner.parent.name.startswith(ASIDE_PREFIX):
                 continue
             if _is_wanted(top, folder, inner.parts[0]) and file not in (*left_out, link_file()):
                 members[f"{top}/{inner}"] = file

@@ -3,6 +3,16 @@
 import shutil
 from pathlib import Path
 
+import pytest
+
+from kvnode.data.system import open_files
+
+
+def no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let programs rescue their files as soon as they notice a move."""
+    monkeypatch.setattr(open_files, "SETTLE_S", 0)
+    monkeypatch.setattr(open_files, "ABSENT_S", 0)
+
 
 def move_and_link(folder: Path) -> None:
     """As ``mv`` to another disk does it."""

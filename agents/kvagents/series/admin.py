@@ -17,6 +17,7 @@ from kvagents.series import edits
 from kvagents.series.answers import Answers, checked
 from kvagents.series.catalogue import recordable
 from kvagents.series.file import File
+from kvagents.series.folder import Folder
 from kvagents.series.logbook import LOGBOOK
 from kvagents.series.recorder import Recorder
 from kvagents.series.store import Store
@@ -50,7 +51,8 @@ class _Move(msgspec.Struct):
 class Admin:
     """Handles administrative requests for the embedded store."""
 
-    def __init__(self, file: File, recorder: Recorder) -> None:
+    def __init__(self, file: File, recorder: Recorder, folder: Folder) -> None:
+        self._folder: Final = folder
         self._file: Final = file
         self._recorder: Final = recorder
 
@@ -73,7 +75,9 @@ class Admin:
         if path not in await self._file.known([path]):
             await self._file.store({path: replace(about, unit=about.unit or given.unit)}, [])
         hours = wire.to_spans(given.hours)
-        yield list(await self._file.use(lambda store: edits.insert(store, path, given.unit, track, hours)))
+        added = await self._file.use(lambda store: edits.insert(store, path, given.unit, track, hours))
+        await self._folder.await_saved(self._file)
+        yield list(added)
 
     async def delete(self, question: Question) -> AsyncIterator[Any]:
         """Delete points of one path, or only show them."""
@@ -83,13 +87,16 @@ class Admin:
         if not dry:
             await self._file.use(partial(edits.delete, deletion=_of_logbook(deletion)))
             self._recorder.recording.edited(path)
+            await self._folder.await_saved(self._file)
         yield found
 
     async def correct(self, question: Question) -> AsyncIterator[Any]:
         """Set the gain of one hour."""
         given = checked(dict(question), _Correction)
         path, now = await self._editable(question, given.path), self._file.now()
-        yield await self._file.use(lambda store: edits.correct(store, path, given.time, given.gain, given.made, now))
+        hour = await self._file.use(lambda store: edits.correct(store, path, given.time, given.gain, given.made, now))
+        await self._folder.await_saved(self._file)
+        yield hour
 
     async def rename(self, question: Question) -> AsyncIterator[Any]:
         """Move one series to another path."""
@@ -102,6 +109,7 @@ class Admin:
                 await self._file.use(partial(edits.rename, deletion=_of_logbook(deletion), to=LOGBOOK / new))
             for path in (old, new):
                 self._recorder.recording.edited(path)
+        await self._folder.await_saved(self._file)
         yield True
 
     async def _editable(self, question: Question, text: str) -> Path:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import math
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager
@@ -10,7 +9,6 @@ from copy import copy
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
-from pathlib import Path as FilePath
 from typing import ClassVar, Final, Literal, cast
 from urllib.parse import quote
 
@@ -21,7 +19,6 @@ from kvagents.framework import (
     AgentKind,
     Config,
     Connection,
-    Failed,
     Link,
     Machine,
     Option,
@@ -39,7 +36,8 @@ from kvagents.series.admin import Admin
 from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan
 from kvagents.series.expiry import ExpiryClock
-from kvagents.series.file import File, opened
+from kvagents.series.file import SYNC_S, File, opened
+from kvagents.series.folder import Folder
 from kvagents.series.logbook import KEEP, LOGBOOK
 from kvagents.series.logbook_reader import LogbookReader
 from kvagents.series.peers import Peers
@@ -56,7 +54,6 @@ from kvnode.data.errors import Severity
 from kvnode.model.literals import MISFIT
 
 TIDY_S: Final = 3_600.0
-LOCK_WAIT_S: Final = 3.0
 EXPIRED: Final = "expired"
 """The name under which the store keeps the time of its last expiry."""
 
@@ -69,6 +66,8 @@ class Timing:
     peers_s: float = 5.0
     settle_s: float = 600.0
     """Time to finish an edit before anything is dropped."""
+    folder_s: float = SYNC_S
+    """Between checks that the open files still have their names."""
 
 
 class Series(AgentKind[Target]):
@@ -120,16 +119,17 @@ class Series(AgentKind[Target]):
     @asynccontextmanager
     async def open_with(
         self, connection: Connection, machine: Machine
-    ) -> AsyncGenerator[tuple[File | Outbox, Recorder]]:
+    ) -> AsyncGenerator[tuple[File | Outbox, Recorder, Folder]]:
         """Open a store or a queue, and record into it."""
         size = cast("int | None", connection.spec)
-        folder = machine.data / "queues" / quote(str(connection.path), safe="") if size else machine.data
-        opening = open_outbox(folder, size, self._wall) if size else opened(folder, self._wall)
-        async with _locked(folder), opening as sink, anyio.create_task_group() as tasks:
+        place = machine.data / "queues" / quote(str(connection.path), safe="") if size else machine.data
+        opening = open_outbox(place, size, self._wall) if size else opened(place, self._wall)
+        folder = Folder(place, self._timing.folder_s)
+        async with folder.locked(), opening as sink, folder.guarding(sink), anyio.create_task_group() as tasks:
             recorder = Recorder(sink, self._wall, self._timing.flush_s, gaps=not size)
             tasks.start_soon(recorder.run)
             tasks.start_soon(sink.run)
-            yield sink, recorder
+            yield sink, recorder, folder
             tasks.cancel_scope.cancel()
 
     def uses(self, path: Path, spec: Target) -> Iterator[Use]:
@@ -150,7 +150,7 @@ class Series(AgentKind[Target]):
 
     async def run(self, path: Path, spec: Target, link: Link) -> None:
         """Serve one store."""
-        sink, recorder = link.shared
+        sink, recorder, folder = link.shared
         link.begin(())
         if spec.is_writer:
             link.works(spec.entry)
@@ -158,15 +158,19 @@ class Series(AgentKind[Target]):
                 await anyio.sleep_forever()
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._report_problems, recorder, link)
+            tasks.start_soon(_report_folder, folder, link)
             recorded = [rule.patterns or (Pattern("#"),) for rule in spec.rules if rule.record is not False]
             with link.reading(pattern for patterns in recorded for pattern in patterns):
-                await (self._forward if spec.server else self._keep)(spec, sink, recorder, link)
+                if spec.server:
+                    await self._forward(spec, sink, recorder, link)
+                else:
+                    await self._keep(spec, sink, recorder, folder, link)
 
-    async def _keep(self, spec: Target, file: File, recorder: Recorder, link: Link) -> None:
+    async def _keep(self, spec: Target, file: File, recorder: Recorder, folder: Folder, link: Link) -> None:
         recorder.configure(spec.rules, link.kv)
         link.up()
         await recorder.ready.wait()
-        admin, peers = Admin(file, recorder), Peers(file)
+        admin, peers = Admin(file, recorder, folder), Peers(file)
         with ExitStack() as stack:
             stack.enter_context(link.answering("logbook", LogbookReader(file, recorder.flush).logbook, public=True))
             await _answer(stack, file, recorder, link)
@@ -252,6 +256,17 @@ class Series(AgentKind[Target]):
             await recorder.problem_changed.wait()
 
 
+async def _report_folder(folder: Folder, link: Link) -> None:
+    place = link.path / ("data",)
+    while True:
+        folder.problem_changed.clear()
+        if folder.problem is None:
+            link.works(place)
+        else:
+            link.failed(place, "store_unavailable", folder.problem)
+        await folder.problem_changed.wait()
+
+
 async def _answer(stack: ExitStack, archive: Archive, recorder: Recorder, link: Link) -> None:
     answers = Answers(archive, recorder.flush)
     for call in (answers.points, answers.spans, answers.tracks, answers.paths):
@@ -259,26 +274,3 @@ async def _answer(stack: ExitStack, archive: Archive, recorder: Recorder, link: 
     await link.listening()
     link.facts(answers=True)
     stack.callback(link.facts, answers=None)
-
-
-@asynccontextmanager
-async def _locked(folder: FilePath) -> AsyncGenerator[None]:
-    """Keep other instances out of a folder."""
-    try:
-        await anyio.Path(folder).mkdir(parents=True, exist_ok=True, mode=0o700)
-        file = (folder / "series.lock").open("a")
-    except OSError as error:
-        raise Failed("store_unavailable", f"cannot use {folder}: {error.strerror}") from None
-    with file:
-        deadline = anyio.current_time() + LOCK_WAIT_S
-        while True:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                if anyio.current_time() > deadline:
-                    raise Failed(
-                        "store_unavailable", f"another agent uses {folder}; give each its own --data"
-                    ) from None
-                await anyio.sleep(0.1)
-        yield

@@ -55,6 +55,11 @@ class File:
                     self._failure = _failed(self._folder, error)
             raise self._failure
 
+    async def with_files(self, work: Callable[[Store], bool]) -> bool:
+        """Like :meth:`use`, but also after a disk error, and the errors of `work` are the caller's."""
+        async with self._turn:
+            return await anyio.to_thread.run_sync(work, self._store)
+
     async def run(self) -> None:
         """Sync the log regularly, until cancelled."""
         synced = None

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 import struct
 import zlib
 from collections.abc import Iterator
@@ -17,6 +18,7 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
+from kvnode.data.system.open_files import OpenFiles
 from kvnode.data.system.private_files import sync_directory
 
 SUFFIX: Final = ".log"
@@ -38,10 +40,11 @@ _decode: Final = msgspec.msgpack.Decoder(Frame).decode
 
 
 class Log:
-    """The files in `folder`; those up to number `done` are removed."""
+    """The files in `folder`; those up to number `done` are removed. The open one is listed in `files`."""
 
-    def __init__(self, folder: Path, done: int) -> None:
+    def __init__(self, folder: Path, done: int, files: OpenFiles | None = None) -> None:
         self._folder: Final = folder
+        self._files: Final = files or OpenFiles(folder)
         self._file: BinaryIO | None = None
         self.drop(done)
         self.number = max([done, *(int(path.stem) for path in self._paths())]) + 1
@@ -60,6 +63,7 @@ class Log:
             path = self._folder / f"{self.number:09}{SUFFIX}"
             path.touch(mode=0o600)
             self._file = path.open("ab", buffering=0)
+            self._files.add(path.name, self._file.fileno())
             sync_directory(str(self._folder))
         data = _HEAD.pack(len(data), zlib.crc32(data)) + data
         if self._file.write(data) != len(data):
@@ -78,15 +82,23 @@ class Log:
         self.number += 1
         return self.number - 1
 
+    def supersede(self, aside: Path | None) -> None:
+        """Make the next :meth:`turn` cover whatever files the folder has now, and keep copies of them in `aside`."""
+        for path in self._paths():
+            self.number = max(self.number, int(path.stem))
+            if aside is not None:
+                shutil.copy(path, aside)
+
     def drop(self, done: int) -> None:
         """Remove the files up to this number."""
         for path in self._paths():
             if int(path.stem) <= done:
-                path.unlink()
+                path.unlink(missing_ok=True)
 
     def close(self) -> None:
         """Close the file."""
         if self._file is not None:
+            self._files.discard(Path(self._file.name).name)
             self._file.close()
             self._file = None
 

@@ -23,7 +23,7 @@ import secrets
 import sqlite3
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from operator import lt
@@ -54,6 +54,8 @@ from kvagents.series.meaning import LINES, About, converted_hour, converted_trac
 from kvagents.series.tables import NEVER, Blocks, Hours, by_day, chained, widened
 from kvagents.series.union import observed
 from kvnode.core.path import Path
+from kvnode.data.system.database_rescue import rescue
+from kvnode.data.system.open_files import OpenFiles
 from kvnode.model.units import conversion
 
 FILE: Final = "series.sqlite"
@@ -109,10 +111,8 @@ class Store:
     def __init__(self, folder: FilePath, now: int, most_open: int = MOST_OPEN) -> None:
         folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         (folder / FILE).touch(mode=0o600)
-        self.db: Final = sqlite3.connect(folder / FILE, isolation_level=None, check_same_thread=False)
-        self.blocks: Final = Blocks(self.db)
-        self.hourly: Final = Hours(self.db)
-        self.corrections: Final = corrections.Corrections(self.db)
+        self.files: Final = OpenFiles(folder)
+        self._connect()
         self.series: Final[dict[Path, Series]] = {}
         self.by_id: Final[dict[int, Series]] = {}
         self._open: Final[dict[int, tuple[list[int], list[Any]]]] = {}
@@ -120,14 +120,20 @@ class Store:
         self._count, self._most_open, self._since = 0, most_open, now
         try:
             self._load()
-            self._log: Final = Log(folder, self.meta("done"))
+            self._log: Final = Log(folder, self.meta("done"), self.files)
             self.written = self.meta("written")
             self._recover(now)
         except BaseException:
             self.db.close()
             raise
 
-    def _load(self) -> None:
+    def _connect(self) -> None:
+        self.db = sqlite3.connect(self.files.folder / FILE, isolation_level=None, check_same_thread=False)
+        self.blocks = Blocks(self.db)
+        self.hourly = Hours(self.db)
+        self.corrections = corrections.Corrections(self.db)
+
+    def _set_up(self) -> None:
         (version,) = self.db.execute("PRAGMA user_version").fetchone()
         if version > FORMAT:
             raise sqlite3.NotSupportedError(f"it has format {version}, which needs a newer kvnode")
@@ -141,6 +147,15 @@ class Store:
         if version < FORMAT:
             self.db.executescript(_SCHEMA)
         self.db.execute(corrections.TABLE)
+
+    def _watch_database(self) -> None:
+        self.files.add(FILE)
+        with suppress(FileNotFoundError):  # some file systems cannot have one
+            self.files.add(f"{FILE}-wal")
+
+    def _load(self) -> None:
+        self._set_up()
+        self._watch_database()
         for id, path, about, last, value, floor in self.db.execute("SELECT * FROM series"):
             meaning = msgspec.json.decode(about, type=About)
             self._register(Series(id, Path.parse(path), meaning, last, msgspec.msgpack.decode(value), floor))
@@ -212,7 +227,11 @@ class Store:
         if not points and abs(now - self.written) < ALIVE:
             return
         rows = [(self.series[path].id, time, value) for path, time, value in points if 0 < time < NEVER]
-        self._log.append(frame(now, rows))
+        try:
+            self._log.append(frame(now, rows))
+        except FileNotFoundError:  # the folder is on its way; the rescue takes the points from memory
+            if not self.files.lost():
+                raise
         self.written = now
         self._add(rows)
         if self._count >= self._most_open or abs(now - self._since) >= DAY:
@@ -224,8 +243,10 @@ class Store:
 
     def compress(self) -> None:
         """Move the points of the log into blocks, and start a new log."""
-        if not self._open and self._since == self.written:
-            return
+        if self._open or self._since != self.written:
+            self._empty_log()
+
+    def _empty_log(self) -> None:
         done = self._log.turn()
         with self.transaction():
             for id in self._open:
@@ -237,6 +258,16 @@ class Store:
         self._count, self._since = 0, self.written
         self._log.drop(done)
 
+    def rescue(self) -> None:
+        """Write the whole store under its name again, and carry on there."""
+        aside = rescue(self.db, self.files.folder / FILE)
+        self.db.close()
+        self._connect()
+        self._set_up()
+        self._log.supersede(aside)
+        self._empty_log()
+        self._watch_database()
+
     def close(self) -> None:
         """Close the files."""
         try:
@@ -244,6 +275,7 @@ class Store:
         finally:
             self._log.close()
             self.db.close()
+            self.files.clear()
 
     # -- reading -----------------------------------------------------------------------------------------------
 

@@ -15,6 +15,7 @@ from kvagents.mqtt.tree import backlog
 from kvagents.mqtt.tree.held import IncomingMessage
 from kvagents.mqtt.tree.losses import LossRecord, record_in
 from kvnode.core.path import Path
+from tests.support.moves import MOVES, no_patience
 
 STORED = json.loads(FilePath(__file__).with_name("losses-1.json").read_text())
 
@@ -48,3 +49,23 @@ async def test_the_stored_topics_are_noted_as_lost(tmp_path, text, topics):
     upstream = Mock()
     await UnsentFile(tmp_path, upstream).load()
     assert [call.args[0] for call in upstream.outbox.losses.note.call_args_list] == topics
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("move", MOVES)
+async def test_unsent_messages_and_lost_topics_outlast_a_move_of_the_folder(tmp_path, monkeypatch, move):
+    def message(number):
+        return Mock(item=Mock(number=number, received_at=0.0), is_write=False, stored=lambda: number)
+
+    no_patience(monkeypatch)
+    folder = tmp_path / "data"
+    folder.mkdir()
+    upstream = Mock(unsent=lambda: [message(1)])
+    upstream.outbox.losses.unrecorded = ["a"]
+    file = UnsentFile(folder, upstream)
+    await file._save()
+    move(folder)
+    upstream.unsent = lambda: [message(1), message(2)]
+    await file._save()
+    assert len(UnsentFile(folder, upstream)._read()[0]) == 2
+    assert json.loads((folder / NAME).read_text()) == ["a"]

@@ -15,6 +15,7 @@ from kvagents.mqtt.io.session_file import SessionFile, SessionKeeper
 from kvagents.mqtt.session import Broker
 from kvagents.mqtt.tree.downtime import Downtime
 from tests.agents.mqtt.peer import Peer, memory_broker
+from tests.support.moves import MOVES, no_patience
 
 pytestmark = pytest.mark.anyio
 STAYS = {"properties": {Property.SESSION_EXPIRY: 1_000}}
@@ -58,6 +59,33 @@ async def test_what_was_not_confirmed_comes_again(tmp_path: Path) -> None:
     reader = Peer(broker)
     reader.connect("r", False, **STAYS)
     assert reader.payloads() == []
+
+
+@pytest.mark.parametrize("move", MOVES)
+@pytest.mark.parametrize("is_last", [False, True])
+async def test_sessions_outlast_a_move_of_the_folder(tmp_path: Path, monkeypatch, move, is_last: bool) -> None:
+    folder = tmp_path / "data"
+    keeper, broker = keeper_of(folder)
+    await keeper.load()
+    writer, reader = Peer(broker), Peer(broker)
+    writer.connect()
+    reader.connect("r", **STAYS)
+    reader.subscribe("a", qos=1)
+    reader.send(Disconnect())
+    for number in range(2):
+        writer.publish("a", str(number), 1)
+        await keeper.save()
+    move(folder)
+    if not is_last:
+        no_patience(monkeypatch)
+    writer.publish("a", "2", 1)
+    await keeper.save(is_last=is_last)
+
+    keeper, broker = keeper_of(folder)
+    await keeper.load()
+    reader = Peer(broker)
+    reader.connect("r", False, **STAYS)
+    assert reader.payloads() == ["0", "1", "2"]
 
 
 async def test_a_message_that_the_client_refused_does_not_come_again(tmp_path: Path) -> None:

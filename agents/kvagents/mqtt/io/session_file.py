@@ -1,7 +1,8 @@
 """Persists sessions: subscriptions and unacknowledged messages.
 
 Changes are written to an SQLite file once a second. A broker that is killed loses at most the last second of
-messages for offline clients; a clean shutdown loses nothing.
+messages for offline clients; a clean shutdown loses nothing. If the file is moved or deleted meanwhile, a new one gets
+all sessions.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import logging
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path as FilePath
 from typing import Final, NamedTuple
 
@@ -21,6 +22,7 @@ from kvagents.mqtt.session import Broker, Message, Session
 from kvagents.mqtt.session.session import Granted, Outgoing
 from kvagents.mqtt.tree.downtime import Downtime
 from kvnode.data.clock import GAP_S, STEP_S, TRUST_AFTER_S, until_next
+from kvnode.data.system.open_files import OpenFiles
 
 log: Final = logging.getLogger(__name__)
 
@@ -78,6 +80,7 @@ class SessionFile:
         self.stamps: dict[str, int] = {}
         """The stamps of the retained messages, as :meth:`load` has found them."""
         self.written_at_s = 0.0
+        self.files: Final = OpenFiles(folder)
 
     def load(self) -> list[tuple[str, bytes, list[tuple[int, int, bytes | None]]]]:
         """Return all clients with their messages. An unreadable file is renamed. Raises OSError."""
@@ -88,13 +91,24 @@ class SessionFile:
         except sqlite3.DatabaseError as error:
             aside = self.path.with_suffix(".broken")
             log.error("moving the unreadable session file aside", extra={"file": str(aside), "error": str(error)})
-            self.path.replace(aside)
-            for more in ("-wal", "-shm"):
-                FilePath(f"{self.path}{more}").unlink(missing_ok=True)
+            self._move_to(aside)
             return self._load()
+
+    def begin_anew(self) -> None:
+        """Make an empty file in place of one that is not ours, and keep that. Raises OSError and sqlite3.Error."""
+        self.path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self._move_to(self.path.with_suffix(".replaced"))
+        self._load()
+
+    def _move_to(self, aside: FilePath) -> None:
+        with suppress(FileNotFoundError):
+            self.path.replace(aside)
+        for more in ("-wal", "-shm"):
+            FilePath(f"{self.path}{more}").unlink(missing_ok=True)
 
     def _load(self) -> list[tuple[str, bytes, list[tuple[int, int, bytes | None]]]]:
         with closing(self._open()) as db:
+            self.files.add(NAME)
             self.stamps = dict(db.execute("SELECT topic, stamp FROM retained"))
             found = []
             for client, record in db.execute("SELECT client, record FROM clients").fetchall():
@@ -171,6 +185,8 @@ class SessionKeeper:
         """Each stored session with its change count when saved, or None if it must be rewritten."""
         self._written: dict[str, dict[int, _Written]] = {}
         self._last = 0
+        self._lacks_stamps = False
+        """True if the file is new, and has yet to get the stamps that its predecessor had."""
         self._offset = wall() - clock()
 
     async def load(self) -> None:
@@ -226,22 +242,43 @@ class SessionKeeper:
 
     async def save(self, *, is_last: bool = False) -> None:
         """Save the sessions that have changed, and all of them after a step of the wall clock."""
+        if self._file.files.lost() and not await self._replace_file(at_once=is_last):
+            return
         before, self._offset = self._offset, self._wall() - self._clock()
         if abs(self._offset - before) >= STEP_S:
-            self._written.clear()
-            self._seen = dict.fromkeys(self._seen)
+            self._forget_saved()
         changed = list(self._changes())
         if not changed and not (is_last and self._seen):
             return
         stamps = self._downtime.unsaved()
+        earlier = self._downtime.saved if self._lacks_stamps else {}
         try:
-            await to_thread.run_sync(self._file.write, changed, stamps)
+            await to_thread.run_sync(self._file.write, changed, {**earlier, **stamps})
+            self._lacks_stamps = False
             self._downtime.mark_saved(stamps)
         except sqlite3.Error as error:
             log.error("sessions cannot be written: %s", error)
             for rows in changed:  # rewrite these in full next time
                 self._written.pop(rows.client, None)
                 self._seen[rows.client] = None
+
+    async def _replace_file(self, *, at_once: bool) -> bool:
+        """Begin a new file, once the owner has finished with the folder. Return True if there is one."""
+        if not (at_once or self._file.files.has_settled()):
+            return False
+        self._forget_saved()
+        self._lacks_stamps = True
+        try:
+            await to_thread.run_sync(self._file.begin_anew)
+        except (OSError, sqlite3.Error) as error:
+            log.error("sessions cannot be written: %s", error)
+            return False
+        log.warning("%s was moved, replaced or deleted while in use; it is written anew", self._file.path)
+        return True
+
+    def _forget_saved(self) -> None:
+        self._written.clear()
+        self._seen = dict.fromkeys(self._seen)
 
     def _changes(self) -> Iterable[Rows]:
         sessions = {name: session for name, session in self._broker.sessions.items() if session.expiry_s}

@@ -21,6 +21,7 @@ from kvagents.mqtt.tree import TreeUpstream
 from kvagents.mqtt.tree.restored import StoredMessage, Unsent
 from kvnode.data.clock import STEP_S, SYSTEM, until_next
 from kvnode.data.lateness import TOO_LATE_S
+from kvnode.data.system.open_files import OpenFiles
 from kvnode.data.system.private_files import write_private
 from kvnode.data.system.wakeup import Wakeup
 
@@ -47,7 +48,9 @@ class UnsentFile:
         self._topics_path: Final = folder / NAME
         self._path: Final = folder / MESSAGES
         self._upstream: Final = upstream
-        self._saved_topics: Set[str] = set()
+        self._files: Final = OpenFiles(folder)
+        self._saved_topics: Set[str] | None = set()
+        """None if their file must be written anew."""
         self._saved: Set[int] | None = set()
         """The keys of the rows in the file, or None if it must be written anew."""
         self._wake: Final = Wakeup()
@@ -62,7 +65,7 @@ class UnsentFile:
             pass
         except (OSError, msgspec.DecodeError) as error:
             log.error("the topics of lost messages cannot be read: %s", error, extra={"file": str(self._topics_path)})
-        for topic in sorted(self._saved_topics):
+        for topic in sorted(self._saved_topics or ()):
             losses.note(topic, SYSTEM.steady())
         if not await anyio.Path(self._path).exists():
             return
@@ -106,6 +109,12 @@ class UnsentFile:
         unsent = {_key_of(message): message for message in self._upstream.unsent()}
         topics = set(self._upstream.outbox.losses.unrecorded)
         try:
+            if self._files.lost():
+                if not (is_last or self._files.has_settled()):
+                    return
+                self._saved = None
+                self._saved_topics = None
+                await to_thread.run_sync(self._begin_anew)
             if topics != self._saved_topics:  # first, so that a dropped message is in one file or the other
                 self._saved_topics = topics
                 await to_thread.run_sync(self._write_topics, sorted(topics))
@@ -129,6 +138,8 @@ class UnsentFile:
     def _write(self, new: list[_Row], gone: Set[int] | None, booted_at: float | None) -> None:
         """Write rows in one transaction. Without `gone`, they replace all others."""
         self._path.touch(mode=0o600)
+        if not self._files.lost():
+            self._files.add(MESSAGES)
         with closing(sqlite3.connect(self._path)) as db, db:
             if not db.execute("PRAGMA user_version").fetchone()[0]:
                 db.executescript(f"BEGIN; {_TABLES}")
@@ -140,13 +151,23 @@ class UnsentFile:
             if booted_at is not None:
                 db.execute("INSERT INTO stop VALUES (?)", (booted_at,))
 
+    def _begin_anew(self) -> None:
+        """Remove the copy that a move of the folder has made. It may lack rows."""
+        self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        FilePath(f"{self._path}-journal").unlink(missing_ok=True)
+        self._remove()
+        self._files.clear()
+
     def _remove(self) -> None:
+        self._files.discard(MESSAGES)
         self._path.unlink(missing_ok=True)
 
     def _write_topics(self, topics: list[str]) -> None:
         if topics:
             write_private(self._topics_path, msgspec.json.encode(topics))
+            self._files.add(NAME)
         else:
+            self._files.discard(NAME)
             self._topics_path.unlink(missing_ok=True)
 
 

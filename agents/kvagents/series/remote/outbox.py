@@ -20,6 +20,7 @@ import msgspec
 from kvagents.framework import Failed
 from kvagents.framework.past.track import micros
 from kvagents.framework.toolbox.spool import Spool
+from kvagents.series.folder import LOST_LOOK_S
 from kvagents.series.meaning import About
 from kvagents.series.remote import Sample, Tags
 from kvagents.series.sampling import TimedValue
@@ -90,6 +91,8 @@ class Outbox:
         while not len(self.spool):
             self._arrived = anyio.Event()
             await self._arrived.wait()
+        while await self._use(self.spool.files.lost):  # noqa: ASYNC110  # the folder is on its way
+            await anyio.sleep(LOST_LOOK_S)
         records, dropped = await self._use(lambda: (self.spool.first(BATCH), self.spool.dropped))
         yield [_decode(record) for record in records]
         count = len(records) or 1  # step over records that the disk damaged
@@ -105,7 +108,17 @@ class Outbox:
     async def save(self) -> None:
         """Save the last points. If that file is lost, they are sent once more."""
         data = msgspec.msgpack.encode((micros(self._wall()), self._last))
-        await self._use(lambda: self._file.write_bytes(data))
+
+        def write() -> None:
+            with suppress(FileNotFoundError):  # the folder is on its way
+                self._file.write_bytes(data)
+
+        await self._use(write)
+
+    async def with_files(self, work: Callable[[Spool], bool]) -> bool:
+        """Run `work` in a worker thread."""
+        async with self._turn:
+            return await anyio.to_thread.run_sync(work, self.spool)
 
     async def _use(self, work: Callable[[], T]) -> T:
         async with self._turn:

@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kvagents.framework.toolbox.spool import Spool
+from tests.support.moves import MOVES, remove
 
 MANY = 10**9
 
@@ -93,3 +94,25 @@ def test_zeros_left_by_a_power_cut_are_a_torn_tail(tmp_path: Path):
         spool.append([b"refused", b""])
     spool.append([b"b"])
     assert (len(spool), spool.dropped, spool.first(9)) == (2, 0, [b"a\0", b"b"])
+
+
+@pytest.mark.parametrize("move", MOVES)
+def test_records_outlast_a_move_of_the_folder(tmp_path, move):
+    spool = Spool(tmp_path / "queue", max_bytes=MANY, segment_bytes=100)
+    spool.append(numbers(10, 30))
+    move(tmp_path / "queue")
+    spool.append(numbers(30, 60))
+    spool.confirm(5)
+    spool.rescue()
+    spool.append(numbers(60, 70))
+    assert (spool.files.lost(), spool.dropped) == ([], 0)
+    assert Spool(tmp_path / "queue", max_bytes=MANY, segment_bytes=100).first(100) == numbers(15, 70)
+
+
+def test_the_closed_segments_of_a_deleted_folder_count_as_dropped(tmp_path):
+    spool = Spool(tmp_path / "queue", max_bytes=MANY, segment_bytes=100)
+    spool.append(numbers(100, 300))
+    remove(tmp_path / "queue")
+    spool.rescue()
+    assert 0 < spool.dropped < 200
+    assert spool.first(200) == numbers(100 + spool.dropped, 300)
