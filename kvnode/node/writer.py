@@ -29,6 +29,7 @@ from kvnode.core.effects import Persist
 from kvnode.data.system.backoff import backoff_s
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.store.base import Batch, Store, StoreError, size_of
+from kvnode.store.wal_store import WalStore
 from kvnode.transport.callbacks import Callback, callback
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.worker import Worker
@@ -56,6 +57,8 @@ LONG_LIMIT_S: Final = 60.0
 """The same for other work, such as a checkpoint or a backup."""
 LOOK_S: Final = 1.0
 """The interval of the checks for a hang."""
+NAMES_S: Final = 2.0
+"""The interval of the checks that the store's files still have their names."""
 
 T = TypeVar("T")
 
@@ -236,15 +239,17 @@ class Writer:
             async with anyio.create_task_group() as tasks, background_tasks() as background:
                 tasks.start_soon(self._inline.run)
                 background.start_soon(self._watch_calls)
+                if isinstance(self._store, WalStore):
+                    background.start_soon(self._watch_names, self._store)
                 try:
                     await self._run()
                 finally:
                     self._inline.end()
+                    self._ending = True
+                    while self._jobs:  # left by a crash; their callers cannot be cancelled
+                        self._jobs.popleft().answer(Stopping())
         finally:
             self._inline = None
-            self._ending = True
-            while self._jobs:  # left by a crash; their callers cannot be cancelled
-                self._jobs.popleft().answer(Stopping())
             self._worker.close()
 
     async def _run(self) -> None:
@@ -336,6 +341,24 @@ class Writer:
             if self._calling.is_set() and self._left_s <= 0 and self.failure is None:
                 self.hangs = True
                 self._set_failure("the disk does not answer; check the kernel log, and replace the disk if this lasts")
+
+    async def _watch_names(self, store: WalStore) -> None:
+        """Notice a move of the data folder without a commit. The last ones may have come after the owner's copy."""
+        own_failure = None
+        while True:
+            await anyio.sleep(NAMES_S)
+            if self.failure is not None and not store.has_moved:
+                continue  # a job would cut the pause between retries short, and each of those checks too
+            try:
+                await self._call(store.check_names)
+            except Stopping:
+                return
+            except StoreError as err:
+                own_failure = str(err)
+                self._set_failure(own_failure)
+            else:
+                if self.failure == own_failure:
+                    self._set_failure(None)
 
     async def _commit(self) -> bool:
         batch, self._pending, self._urgent = self._pending, [], False

@@ -122,6 +122,16 @@ class StoreReadOnly(StoreError):
         super().__init__(path, f"cannot be written ({detail})", "check its owner, its mode and how the disk is mounted")
 
 
+class StoreMoved(StoreError):
+    """The open files have lost their names, so the next start would not find what is written to them."""
+
+    code = "store_moved"
+
+    def __init__(self, path: str) -> None:
+        way_out = "leave the node running, and put its data folder back, or a link to it; all data is then saved there"
+        super().__init__(path, "has been moved, replaced or deleted while it was in use", way_out)
+
+
 class StoreIOError(StoreError):
     """A disk operation failed."""
 

@@ -113,10 +113,14 @@ class Segment:
 
     def _frames(self) -> Iterator[bytes]:
         """Yield the bytes from the start of each frame to the start of the next. Raises OSError."""
-        with open(self.path, "rb", buffering=_READ_BYTES) as file:
+        with self._reader(_READ_BYTES) as file:
             file.seek(self._starts[0])
             for start, end in pairwise(chain(self._starts, (self.end,))):
                 yield file.read(end - start)
+
+    def _reader(self, buffering: int = -1) -> BinaryIO:
+        """Open the file for reading. That is the one which has been written to, even if it has lost its name."""
+        return open(self.path if self._fd is None else os.dup(self._fd), "rb", buffering=buffering)
 
     def _frame(self, file: BinaryIO, number: int) -> bytes:
         start = self._starts[number]
@@ -137,7 +141,7 @@ class Segment:
         """
         found: dict[int, bytes | None] = {}
         last, records = -1, None
-        with open(self.path, "rb") as file:
+        with self._reader() as file:
             for place in sorted(places):
                 at, end = span_of(place)
                 number = bisect_right(self._bases, at) - 1
@@ -149,16 +153,21 @@ class Segment:
 
     # -- writing ---------------------------------------------------------------------------------------------
 
-    def write(self, data: bytes, at: int) -> None:
-        """Append bytes without syncing. Raises OSError, after which the write may be retried."""
+    def open(self) -> int:
+        """Open the file, unless it is open, and return its descriptor. Raises OSError."""
         if self._fd is None:
             self._fd = os.open(self.path, os.O_RDWR | getattr(os, "O_CLOEXEC", 0))
             self._room = os.fstat(self._fd).st_size
+        return self._fd
+
+    def write(self, data: bytes, at: int) -> None:
+        """Append bytes without syncing. Raises OSError, after which the write may be retried."""
+        fd = self.open()
         if at + len(data) > self._room:
-            self._make_room(self._fd, at + len(data))
+            self._make_room(fd, at + len(data))
         view = memoryview(data)
         while view:
-            done = os.pwrite(self._fd, view, at)
+            done = os.pwrite(fd, view, at)
             view, at = view[done:], at + done
 
     def _make_room(self, fd: int, size: int) -> None:
@@ -185,8 +194,8 @@ class Segment:
         """
         self._forget()
         with contextlib.suppress(OSError):
-            if os.path.getsize(self.path) > kept_bytes:
-                os.truncate(self.path, 0)
+            if os.fstat(self.open()).st_size > kept_bytes:
+                os.ftruncate(self.open(), 0)
                 self._room = 0
 
     def close(self) -> None:

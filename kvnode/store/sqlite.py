@@ -236,6 +236,20 @@ class SqliteStore:
 
     def backup(self, finish: files.Make | None = None) -> BinaryIO:
         """See :meth:`Store.backup`. The copy is in the store's directory while it is read; `finish` completes it."""
+        with reported(self.path):
+            return files.nameless(f"{self.path}{files.BACKUP}", self.copy(finish))
+
+    def take_name_back(self, finish: files.Make) -> None:
+        """Install a copy of the open file under its name, keep what is there, and close. Raises StoreError."""
+        self._lock.release()
+        self._lock.acquire()
+        with reported(self.path):
+            files.finish_swaps(self.path)
+            files.replace(self.path, files.RESTORED, files.next_number(self.path, files.RESTORED), self.copy(finish))
+        self.close()
+
+    def copy(self, finish: files.Make | None) -> files.Make:
+        """Return a builder for a copy of the open file, which `finish` completes."""
         copy = files.copy_of(self._opened(), self.path)
 
         def make(db: sqlite3.Connection) -> None:
@@ -243,8 +257,7 @@ class SqliteStore:
             if finish is not None:
                 finish(db)
 
-        with reported(self.path):
-            return files.nameless(f"{self.path}{files.BACKUP}", make)
+        return make
 
     def read_back(self, low: bytes, limit: int) -> list[tuple[bytes, bytes | None]]:
         """See :meth:`Store.read_back`. Reads may be served from the system's cache."""

@@ -9,9 +9,12 @@ consistent state, and catches up from peers.
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Callable
 from typing import Final
+
+from kvnode.data.system.open_files import OpenFiles
 
 from . import files
 from .base import NO_SPACE, Batch
@@ -166,6 +169,16 @@ class Wal:
         self._active = self._segments[0]
         self.doubts.clear()
         self.trusted = True
+
+    def list_in(self, open_files: OpenFiles) -> None:
+        """Open the files that exist, and have their names watched. A file that cannot be opened fails a commit."""
+        for segment in self._segments:
+            with contextlib.suppress(OSError):
+                open_files.add(os.path.basename(segment.path), segment.open())
+
+    def is_deleted(self) -> bool:
+        """Return True if one of the open files has no name at all. Raises OSError."""
+        return any(os.fstat(segment.open()).st_nlink == 0 for segment in self._segments)
 
     def close(self) -> None:
         """Close the files."""

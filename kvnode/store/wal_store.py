@@ -8,28 +8,37 @@ neither.
 Some commits go straight to the snapshot, with everything that is pending, and start a new log: the first one of a
 process, one that answers doubts, one that is too large for the log, and the one after a failure. This gives data
 a second route to the disk, and discards a faulty log.
+
+The owner may move or replace the data folder while it is in use. A commit is confirmed only if the files still have
+their names afterwards. If not, nothing more is written until the owner has finished, and then all that the open files
+hold is stored under those names. A missing folder is never made anew: it would lack the node's key, and be in the way
+of the owner's link.
 """
 
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import sqlite3
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import BinaryIO, Final
 
 from kvnode.core.effects import Loaded, Persist
+from kvnode.data.system.open_files import OpenFiles
 
-from .base import Batch, StoreError, size_of
+from . import files
+from .base import Batch, StoreError, StoreMoved, size_of
 from .checkpoint import Checkpoint
 from .checksums import Tally
 from .fold import fold
 from .overlay import apply, live_rows, loaded_over, read_over
 from .segments import STEP_BYTES
-from .sqlite import SqliteStore
+from .sqlite import FILE_NAME, SqliteStore
 from .sqlite_errors import reported
 from .tables import HISTORY
 from .wal import Wal
@@ -45,7 +54,11 @@ LARGE: Final = 4
 BRIEF_BYTES: Final = 1 << 16
 """The largest commit that counts as brief: under a millisecond of CPU time, at a microsecond per row."""
 
+RESCUED: Final = ".rescued.sqlite"
+"""The suffix of the backup that takes the place of a data folder which is missing when its store is closed."""
+
 _NOTHING: Final = Batch([])
+_logger: Final = logging.getLogger(__name__)
 
 
 def log_bytes_within(memory_bytes: int) -> int:
@@ -93,6 +106,7 @@ class WalStore:
 
     `max_bytes` bounds the snapshot plus the pending commits: a commit that needs more raises
     :class:`StoreFull`. `log_bytes` is the minimum length of a segment, `random_bytes` names logs.
+    `clock` times the wait for an owner who is moving the folder.
     """
 
     blocking = True
@@ -104,6 +118,7 @@ class WalStore:
         max_bytes: int | None = None,
         log_bytes: int = LOG_BYTES,
         random_bytes: Callable[[int], bytes] = os.urandom,
+        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._snapshot: Final = SqliteStore(directory, max_bytes=max_bytes, snapshot=True)
         self.path: Final = self._snapshot.path
@@ -115,6 +130,9 @@ class WalStore:
         self._live = False
         self._to_snapshot = True
         self._drain: Drain | None = None
+        self._files: Final = OpenFiles(directory, clock)
+        self.has_moved = False
+        """True from the loss of a name until the data is under it again. The store may be closed meanwhile."""
 
     # -- opening ---------------------------------------------------------------------------------------------
 
@@ -128,6 +146,8 @@ class WalStore:
             with reported(self.path):
                 mark = self._snapshot.mark
                 self._log = Wal(self.path, mark, damaged=self._snapshot.is_in_doubt)
+                self._files.add(FILE_NAME)
+                self._log.list_in(self._files)
         except BaseException:
             self._release()
             raise
@@ -150,26 +170,66 @@ class WalStore:
             raise RuntimeError("the store is not open; call load() first")
         return self._log
 
+    # -- the files' names ------------------------------------------------------------------------------------
+
+    def check_names(self) -> None:
+        """Raise StoreMoved if the next start would miss data, unless that can be mended now. Raises StoreError."""
+        if self._log is not None and self._files.lost():
+            self.has_moved = True
+            if not (self._files.has_settled() and self._files.folder.is_dir()):
+                raise StoreMoved(self.path)
+            self._take_names_back(self._log)
+        if self.has_moved and self._log is None:
+            self.load()
+        self.has_moved = False
+
+    def _checked(self) -> Wal:
+        """Return the log, for work that opens files by their names."""
+        self.check_names()
+        return self._opened()
+
+    def _take_names_back(self, log: Wal) -> None:
+        self._wait(log)
+        self._snapshot.take_name_back(partial(fold, segments=log.pending, doubts=log.doubt_lines))
+        self._release()
+        _logger.warning("the store's files had been moved or replaced; saved them again", extra={"path": self.path})
+
+    def _rescue(self, log: Wal) -> None:
+        """Save the data of a store that is closed without its names, unless it has merely been renamed."""
+        if self._files.folder.is_dir():
+            self._take_names_back(log)
+        elif log.is_deleted():
+            self._wait(log)
+            target = f"{self._files.folder}{RESCUED}"
+            files.build(target, self._snapshot.copy(partial(fold, segments=log.pending, doubts=log.doubt_lines)))
+            _logger.warning("the data folder is gone; saved a backup for kv store restore", extra={"path": target})
+
     # -- writing ---------------------------------------------------------------------------------------------
 
     def commit(self, batches: Sequence[Persist], *, dense: bool = False) -> None:
         """See :meth:`Store.commit`. Costs one write and sync, even while a segment is merged into the
         snapshot, as long as the other one does not grow to twice its bound meanwhile.
         """
-        log = self._opened()
+        is_brief = self.is_brief(batches)
+        log = self._opened() if is_brief else self._checked()
         self._snapshot.stop_reading()
         batch = Batch(batches)
         if not batch:
             return
         with reported(self.path):
             self._rotate(log, catching_up=batch.catching_up)
-            if self._fits(log, size_of([batch])):
+            if is_brief or self._fits(log, size_of([batch])):
                 log.append(batch, dense=dense)
             else:
                 self._settle(log, batch)
+        if self._files.lost():
+            self.has_moved = True
+            raise StoreMoved(self.path)
 
     def is_brief(self, batches: Sequence[Persist]) -> bool:
         """See :meth:`Store.is_brief`. A running segment merge competes for the disk and the interpreter."""
+        if self.has_moved:
+            return False
         log = self._opened()
         if self._drain is not None or _is_long(log, self._bound):
             return False
@@ -201,8 +261,11 @@ class WalStore:
             apply(db, tally, log.pending, batch, mark)
             HISTORY.put_all(db, tally, [(key, None) for key in dict.fromkeys(forget)])
 
-        self._snapshot.write(put)
-        log.begin_anew(self._kept_bytes())
+        try:
+            self._snapshot.write(put)
+            log.begin_anew(self._kept_bytes())
+        finally:
+            log.list_in(self._files)  # its files may be new
         self._to_snapshot, self._live = not live, live
         self._bound = bound_of(self._log_bytes, self._snapshot.size())
 
@@ -241,7 +304,8 @@ class WalStore:
             self._to_snapshot = True
             return
         log.spare.clear(self._kept_bytes())
-        self._bound = bound_of(self._log_bytes, self._snapshot.size())
+        with contextlib.suppress(OSError):  # the file may have lost its name
+            self._bound = bound_of(self._log_bytes, self._snapshot.size())
 
     def _kept_bytes(self) -> int:
         """Return the size up to which a segment keeps its disk space."""
@@ -251,7 +315,7 @@ class WalStore:
 
     def past(self, low: bytes, high: bytes, limit: int) -> list[tuple[bytes, bytes]]:
         """See :meth:`Store.past`."""
-        log = self._opened()
+        log = self._checked()
         if any(segment.has_past for segment in log.pending):
             self._flush(log)
         self._wait(log)
@@ -259,7 +323,7 @@ class WalStore:
 
     def forget_past(self, keys: Sequence[bytes]) -> None:
         """See :meth:`Store.forget_past`."""
-        log = self._opened()
+        log = self._checked()
         with reported(self.path):
             self._settle(log, _NOTHING, forget=keys)
 
@@ -273,20 +337,20 @@ class WalStore:
 
     def backup(self) -> BinaryIO:
         """See :meth:`Store.backup`. The copy is in the store's directory while it is read."""
-        log = self._opened()
+        log = self._checked()
         self._wait(log)
         return self._snapshot.backup(lambda db: fold(db, log.pending, log.doubt_lines))
 
     def read_back(self, low: bytes, limit: int) -> list[tuple[bytes, bytes | None]]:
         """See :meth:`Store.read_back`. Reads may be served from the system's cache."""
-        log = self._opened()
+        log = self._checked()
         self._wait(log)
         with reported(self.path):
             return read_over(self._snapshot.read_back, log.pending, low, limit)
 
     def compact(self) -> tuple[int, int]:
         """See :meth:`Store.compact`. Needs space for one copy on this disk, and one in the temporary directory."""
-        log = self._opened()
+        log = self._checked()
         before = self._snapshot.size() + log.file_bytes()
         self._wait(log)
         self._flush(log)
@@ -306,7 +370,11 @@ class WalStore:
         if self._log is not None:
             self._snapshot.stop_reading()
             with contextlib.suppress(StoreError), reported(self.path):
-                self._end(self._log)
+                if self._files.lost():
+                    self._rescue(self._log)
+                else:
+                    self._end(self._log)
+        self.has_moved = False
         self._release()
 
     def _end(self, log: Wal) -> None:
@@ -316,6 +384,7 @@ class WalStore:
             log.remove()
 
     def _release(self) -> None:
+        self._files.clear()
         log, self._log = self._log, None
         if log is not None:
             log.close()
