@@ -142,5 +142,5 @@ def _reconciliation(peer: PeerState) -> Iterator[str]:
     if peer.reply.resume_at is not None and peer.reply.steps is None:
         yield "only an unfinished reply is resumed"
     walk = peer.repair.walk
-    if walk is not None and not walk.whole and not peer.repair.settled:
+    if walk is not None and not (walk.whole or walk.is_early or peer.repair.settled):
         yield "single paths are queried only after the first full comparison"

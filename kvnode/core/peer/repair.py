@@ -32,6 +32,8 @@ class Walk:
     """True if another walk must follow, because ranges already compared may have changed."""
     whole: bool = True
     """True if the walk covers everything this node holds, so that finishing it completes the session."""
+    is_early: bool = False
+    """True for the query that precedes the link's first session (R13)."""
     covered: Covered | None = None
 
     def add_ranges(self, ranges: Iterable[KeyRange]) -> None:
@@ -73,7 +75,7 @@ class Repair:
     """The walks of a link, of which one runs at a time."""
 
     walk: Walk | None = None
-    """Invariant: None for a partial peer. Until the link has `settled`, a walk is `whole`."""
+    """Invariant: None for a partial peer. Until the link has `settled`, a walk is `whole` or `is_early`."""
     covered: Covered | None = None
     """Ticks to adopt after the next full walk."""
     postponed: set[bytes] = field(default_factory=set)
@@ -97,6 +99,11 @@ class Repair:
         self.has_ignored_verdict = False
         return self.walk
 
+    def query_early(self, keys: list[bytes]) -> Walk:
+        """Start a walk over these keys, on a new link."""
+        self.walk = Walk([], keys, whole=False, is_early=True)
+        return self.walk
+
     def query_new(self, keys: Iterable[bytes], most: int) -> Walk | None:
         """Start a walk over up to `most` keys that were not queried recently, if the link is free for that."""
         if self.walk is not None or not self.settled:
@@ -110,7 +117,7 @@ class Repair:
 
     def query_again(self, key: bytes, most_postponed: int) -> Walk | None:
         """Add a key to the running walk, keep it for the first full one, or return a new walk over this key only."""
-        if self.walk is not None:
+        if self.walk is not None and (self.settled or not self.walk.is_early):
             if key not in self.walk.paths:
                 self.walk.add_paths([key])
             return None
