@@ -56,6 +56,7 @@ _CODES: Final = {
     "stopping": Exit.UNREACHABLE,
     "overloaded": Exit.UNREACHABLE,
     "behind": Exit.UNREACHABLE,
+    "snapshot_gone": Exit.UNREACHABLE,
     "closed": Exit.UNREACHABLE,
     "protocol_error": Exit.UNREACHABLE,
     "ack_timeout": Exit.ACK_TIMEOUT,

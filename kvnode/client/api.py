@@ -37,14 +37,14 @@ from .arguments import (
 )
 from .calls import done_value, unexpected
 from .children import Child, children
-from .errors import KvError, NotFound
+from .errors import KvError, NotFound, refused
 from .items import ABSENT, NO_DOT, OMITTED, AnyPath, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .liveness import while_node_answers
 from .options import LOCK_TTL_S
 from .posted import PostedBatch
 from .records import Record, converted
 from .session import LinkChanges, Session
-from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
+from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream, split_after
 from .time_limits import time_limit
 
 if TYPE_CHECKING:
@@ -190,16 +190,23 @@ class Client:
         *,
         keys: bool = False,
         after: AnyPath | None = None,
+        limit: int | None = None,
     ) -> TreeStream:
-        """Stream a :class:`Reading` for each entry at and below `path`, in path order.
+        """Stream a :class:`Reading` for each entry at and below `path`, in path order, as it was at one moment.
 
         `pattern` must match the whole path, and `depth` limits the levels below `path`. With `keys`, every value is
-        ``OMITTED``. `after` resumes a listing after that path.
+        ``OMITTED``. `after` starts a new listing after that path. With a `limit`, the stream is a page: at its end,
+        pass its ``next`` as `after` within five minutes, to get the next page of the same moment.
         """
+        if limit is not None and limit < 1:
+            raise refused("bad_request", f"a page needs a limit of at least 1, not {limit}")
+        snapshot = None
+        if isinstance(after, str):
+            snapshot, after = split_after(after)
         after_key = None if after is None else key_of(after)
         scope = scope_of(path, pattern, depth)
         self._session.listed.append(scope.path)
-        return TreeStream(self._session, scope, keys=keys, after=after_key)
+        return TreeStream(self._session, scope, keys=keys, after=after_key, limit=limit, snapshot=snapshot)
 
     async def children(self, path: AnyPath = ROOT, *, limit: int = 1_000) -> list[Child]:
         """List up to `limit` direct children of `path`, in path order, without reading their subtrees."""

@@ -1,13 +1,14 @@
-"""Lists the direct children of a path without reading their subtrees, using one request per child."""
+"""Lists the direct children of a path without reading their subtrees."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from kvnode.core.path import Path, key_range_end, path_key
+from kvnode.core.path import Path
 
+from .outline import Branch, OutlineStream
 from .session import Session
-from .streams import Scope, TreeStream
+from .streams import Scope
 
 
 class Child(NamedTuple):
@@ -20,24 +21,13 @@ class Child(NamedTuple):
 
 async def children(session: Session, path: Path, limit: int) -> list[Child]:
     """See :meth:`kvnode.client.api.Client.children`."""
-    out: list[Child] = []
-    after = path_key(path)
-    found = await _next(session, path, after)
-    while found is not None and len(out) < limit:
-        child = Path(found[: len(path) + 1])
-        is_entry = found == child
-        if is_entry:
-            found = await _next(session, path, path_key(child))
-        has_more = found is not None and found.is_below(child)
-        out.append(Child(child, is_entry, has_more))
-        if has_more:
-            found = await _next(session, path, key_range_end(path_key(child)))
-    return out
-
-
-async def _next(session: Session, path: Path, after: bytes) -> Path | None:
-    """Return the first path after a key."""
-    async with TreeStream(session, Scope(path), keys=True, after=after, window=1) as rows:
-        async for reading in rows:
-            return reading.path
-    return None
+    found: dict[Path, Child] = {}
+    async with OutlineStream(session, Scope(path, depth=1), keys=True) as items:
+        async for item in items:
+            if item.path == path:
+                continue
+            if len(found) == limit and item.path not in found:
+                break
+            is_branch = isinstance(item, Branch)  # it follows the entry at the same path
+            found[item.path] = Child(item.path, not is_branch or item.path in found, is_branch)
+    return list(found.values())

@@ -16,7 +16,7 @@ from kvnode.data.counters import counter_of_run_share, is_number, node_of_run, s
 from .additions import AdditionQueue
 from .advice import warn_once
 from .entries import Entries
-from .errors import NOT_DONE, CasFailed, Unavailable, refused
+from .errors import NOT_DONE, SNAPSHOT_GONE, CasFailed, Unavailable, refused
 from .items import ABSENT, Put, Reading, Written
 from .session import Session
 from .streams import Scope, TreeStream
@@ -131,11 +131,15 @@ async def _read(client: RunEntries, path: Path) -> tuple[str, dict[Path, Reading
     session = client._session
     while True:
         run = client._run
-        async with TreeStream(session, Scope(path, depth=1), shares=True) as rows:
-            readings = {reading.path: reading async for reading in rows}
+        try:
+            async with TreeStream(session, Scope(path, depth=1), shares=True) as rows:
+                readings = {reading.path: reading async for reading in rows}
+        except Unavailable as error:
+            if error.code != SNAPSHOT_GONE:
+                raise
+            continue
         if run and client._run == run:
-            break
-    return run, readings
+            return run, readings
 
 
 def _shares_in(counter: Path, readings: Mapping[Path, Reading]) -> dict[Path, Any]:

@@ -11,6 +11,7 @@ Unavailable         ``unavailable``      no node could be reached, or it went aw
 Unavailable         ``timeout``          the node did not answer in time; see `outcome`
 Unavailable         ``stopping``, ``overloaded``  the node cannot accept the call now; nothing was done
 Unavailable         ``behind``           the node lacks changes that a resumed watch has already seen
+Unavailable         ``snapshot_gone``    a listing could not keep its moment; start it again
 LockLost            ``lock_lost``        a lock was lost before its block had ended
 Closed              ``closed``           the client, or the stream, was closed here
 ProtocolError       ``protocol_error``   the other side is not a node, or speaks another version
@@ -104,6 +105,7 @@ class ProtocolError(KvError):
     """The other side is not a node, or has no protocol version in common with the client."""
 
 
+SNAPSHOT_GONE: Final = "snapshot_gone"
 _CLASSES: Final[Mapping[str, type[KvError]]] = {
     "not_found": NotFound,
     "cas_failed": CasFailed,
@@ -114,6 +116,7 @@ _CLASSES: Final[Mapping[str, type[KvError]]] = {
     "stopping": Unavailable,
     "overloaded": Unavailable,
     "behind": Unavailable,
+    SNAPSHOT_GONE: Unavailable,
     "lock_lost": LockLost,
     "closed": Closed,
     "protocol_error": ProtocolError,

@@ -26,6 +26,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar, cast
 import anyio
 import msgspec
 
+from kvnode.codec import client_messages as p
 from kvnode.codec.client import cost_of
 from kvnode.core.path import Path, PathError, Pattern
 
@@ -71,7 +72,7 @@ class _Writer(Protocol):
 
 
 class _Feed(WatchStream):
-    """A watch that applies items as they arrive instead of queueing them."""
+    """A watch that applies items instead of queueing them: a snapshot or a group of changes at a time."""
 
     def __init__(
         self,
@@ -84,9 +85,18 @@ class _Feed(WatchStream):
     ) -> None:
         super().__init__(session, scope, latest=True, wait_s=wait_s, allow_older=allow_older)
         self._take: Final = take
+        self._incomplete: list[Item] = []
+
+    def _message(self, message: p.Answer, size: int) -> None:
+        super()._message(message, size)
+        is_continued = isinstance(message, p.Rows) and message.flags & p.MORE
+        if self.state.is_between_passes and not is_continued:
+            items = self._incomplete
+            self._incomplete = []
+            self._take(items)
 
     def _put(self, items: Sequence[Item], rows: int, size: int) -> None:
-        self._take(items)
+        self._incomplete += items
         if rows:
             self._give_back(cost_of(rows, size))
 

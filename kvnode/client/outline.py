@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from kvnode.codec import client_messages as p
-from kvnode.core.path import Path, key_range_end
+from kvnode.core.path import Path
 
 from .items import Reading, reading_of
 from .session import Session
-from .streams import FiniteStream, Scope
+from .streams import Listing, Scope
 
 
 class Branch(NamedTuple):
@@ -19,25 +20,24 @@ class Branch(NamedTuple):
     values: int
 
 
-class OutlineStream(FiniteStream[Reading | Branch]):
-    """A stream in path order that resumes after a reconnect."""
+class OutlineStream(Listing[Reading | Branch]):
+    """A stream in path order. With `keys`, its readings have no values."""
 
-    def __init__(self, session: Session, scope: Scope) -> None:
+    def __init__(self, session: Session, scope: Scope, *, keys: bool = False) -> None:
         super().__init__(session)
         self._scope: Final = scope
-        self._after: bytes | None = None
+        self._keys: Final = keys
 
     def request(self) -> p.Message:
-        """Build the request for the remaining items."""
+        """Build the request."""
         scope = self._scope
-        return p.Tree(self._id, scope.path, scope.pattern, scope.depth, self.credits, self._after, branches=True)
+        return p.Tree(self._id, scope.path, scope.pattern, scope.depth, self.credits, keys=self._keys, branches=True)
 
-    def _message(self, message: p.Answer, size: int) -> None:
-        if isinstance(message, p.Rows) and message.rows:
-            items = [_item_of(row) for row in message.rows]
-            key = items[-1].path.key
-            self._after = key_range_end(key) if isinstance(items[-1], Branch) else key
-            self._put(items, len(items), size)
+    def _print_of(self, rows: Sequence[p.Row]) -> int:
+        return super()._print_of(rows) + sum(hash((row.path, row.live)) for row in rows if row.flags & p.BRANCH)
+
+    def _items_of(self, rows: Sequence[p.Row]) -> Sequence[Reading | Branch]:
+        return [_item_of(row) for row in rows]
 
 
 def _item_of(row: p.Row) -> Reading | Branch:

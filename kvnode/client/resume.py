@@ -118,6 +118,11 @@ class WatchState:
         """True once a pass on this connection is complete, unless the node is behind."""
         return self._is_synced and self._guard is None
 
+    @property
+    def is_between_passes(self) -> bool:
+        """True if the last pass on this connection is complete."""
+        return self._is_synced and self._pass is None
+
     def disconnected(self) -> None:
         """Forget what the last node has said of its lag."""
         self._lag = None

@@ -145,6 +145,8 @@ class Tree(Message, frozen=True, array_like=True, tag=68):
     Entries must match `pattern` (as a whole path) and `depth`. `conflicts` selects only conflicts, and `keys` omits the
     values. With `branches`, each path at `depth` that has values below it gets a row with the flag BRANCH. `shares`
     reads a counter as it is stored, and is refused unless the answer has all of it.
+
+    The rows show one moment. If more than `limit` are there, Done has the name of a `snapshot` for the next request.
     """
 
     id: int
@@ -157,6 +159,8 @@ class Tree(Message, frozen=True, array_like=True, tag=68):
     keys: bool = False
     branches: bool = False
     shares: bool = False
+    limit: int | None = None
+    snapshot: str | None = None
 
 
 class Watch(Message, frozen=True, array_like=True, tag=69):
@@ -398,7 +402,7 @@ MORE: Final = 1
 
 
 class Rows(Message, frozen=True, array_like=True, tag=100):
-    """Rows of a stream, in order. Only those of a :class:`.follow_messages.Follow` have flags."""
+    """Rows of a stream, in order. Those of a follow stream, or of a watch with `latest`, have flags."""
 
     id: int
     rows: tuple[Row, ...]

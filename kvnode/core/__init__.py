@@ -5,7 +5,7 @@ CRDT: a map of multi-value registers, whose causality is tracked by dotted versi
 and anti-entropy repairs whatever that has missed. Replicas that have seen the same writes hold the same values.
 
 docs/explanation/replication.md gives the reasons. docs/internals/rules.md is the exact contract, and has the rules R1
-to R12 that comments cite.
+to R13 that comments cite.
 
 Usage
 -----
@@ -83,14 +83,14 @@ subject            modules
 ================== ====================================================================================================
 the interface      ``replica``; its inputs and outputs in ``change``, ``effects`` and ``messages``; ``limits``
 the CRDT           ``entry`` (versions, merge), ``ticks`` (dots, *known*), ``hlc`` (stamps), ``policy`` (reads)
-the state          ``state``; ``tree`` (entries, fingerprints), ``dot_index``, ``deadlines``
+the state          ``state``; ``tree`` (entries, fingerprints), ``dot_index``, ``deadlines``; ``moments`` for readers
 storage            ``stored_state`` (transactions); ``restore`` at a start
 batches            ``series``, ``local_series``
 paths              ``path``, ``pattern_index``; ``system`` interprets the entries below ``@``
 input              ``validation`` and ``msgpack_depth`` for writes; ``handshake``, ``dispatch`` and ``apply_remote``
 a link's state     ``peer_state`` (the handshake), and its parts in :mod:`.peer`
 gossip             ``sync`` (push, relay), ``lazy_push``, ``receipts``; ``events``, which are not stored
-anti-entropy       ``digests``, ``sync`` (sessions), ``offers``, ``backlog``, ``reconcile``, ``quarantine``
+anti-entropy       ``digests``, ``sync`` (sessions), ``offers``, ``backlog``, ``reconcile``, ``quarantine``, ``folds``
 membership         ``identity`` (incarnations), ``processes`` (heartbeats, clones), ``lost_readings`` after a crash
 garbage collection ``acks``, ``gc``
 partial replicas   ``view``, ``partial_replica``, ``lateness``, ``gaps``, ``leaves``

@@ -19,10 +19,12 @@ from kvnode.core.limits import Limits
 from kvnode.core.messages import Versions
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.node.acks import DISK, MEMORY
-from kvnode.node.clients import streams
+from kvnode.node.clients import listings
+from kvnode.node.clients.cursors import Cursor
 from kvnode.node.clients.filtered_context import FilteredContext
+from kvnode.node.clients.listings import TreeStream
 from kvnode.node.clients.rows import RowEncoder, Scope
-from kvnode.node.clients.streams import Cursor, Stream, TreeStream
+from kvnode.node.clients.streams import Stream
 from kvnode.node.clients.watch import WatchIndex, WatchStream
 from kvnode.node.pending import PendingWrite
 from kvnode.node.proposer import Proposer
@@ -147,7 +149,7 @@ def test_a_scan_by_frames_or_by_rows(oddities: dict[int, str], scope: str, credi
     outputs = []
     for fewest in (2, 1_000):
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(streams, "FEWEST_AT_ONCE", fewest)
+            patch.setattr(listings, "FEWEST_AT_ONCE", fewest)
             stream = TreeStream(1, credits, Cursor(SCOPES[scope]()), net["A"], encoder, conflicts=False)
             outputs.append(_output(stream, credits))
     assert outputs[0] == outputs[1]
@@ -159,8 +161,9 @@ def test_the_system_tree_is_never_read_by_frames() -> None:
     paths = [Path.parse(text) for text in ("1", "@.status.agent.knx.house", "k")]
     net.propose("A", *[Change(path, pack(1)) for path in paths])
     encoder = RowEncoder(net["A"], lambda: 0)
-    assert encoder.plain_rows([path.key for path in paths], 10_000) == []
-    assert len(encoder.plain_rows([paths[0].key, paths[2].key], 10_000)) == 2
+    keys = [path.key for path in paths]
+    assert encoder.plain_rows(keys, net["A"].tree.held_at(keys), 10_000) == []
+    assert len(encoder.plain_rows(keys[::2], net["A"].tree.held_at(keys[::2]), 10_000)) == 2
 
 
 @given(_oddities, st.booleans(), st.sampled_from([10, 38, 40, 100]), st.booleans())

@@ -15,7 +15,7 @@ from kvnode.core.handshake import misfit
 from kvnode.core.messages import Ack, AckState, Check, Digest, Hello, PeerMessage
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Ticks
-from kvnode.node.clients import watch
+from kvnode.node.clients import passes
 from kvnode.node.clients.watch import WatchStream
 from tests.harness.sim import parse, run_plan
 from tests.harness.sim.disk import Disk
@@ -142,10 +142,10 @@ def test_a_change_that_is_not_told_is_noticed(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_marker_before_its_time_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watch, "send_rows", lambda stream, rows, encoder, emit: len(list(rows)))
-    _breaks("got a marker before")
+    monkeypatch.setattr(passes, "send_rows", lambda stream, rows, encoder, emit: len(list(rows)))
+    _breaks("got a snapshot with nothing", law="moment")
 
 
-def _breaks(text: str) -> None:
+def _breaks(text: str, law: str = "watcher") -> None:
     broken = run_plan(WATCHING).broken
-    assert any(b.law == "watcher" and text in b.text for b in broken), broken
+    assert any(b.law == law and text in b.text for b in broken), broken

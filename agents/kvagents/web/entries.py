@@ -27,6 +27,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Del, Put, Written
 from kvnode.client.rows import details_row, reading_row, written_row
+from kvnode.client.streams import split_after
 from kvnode.core.path import Path, Pattern, typed
 from kvnode.data.text.wildcards import star_advice
 
@@ -76,21 +77,23 @@ async def select(request: web.Request, visitor: Visitor) -> web.Response:
     path, text = path_of(request.query.get("path", ":")), request.query.get("pattern")
     with path_errors():
         pattern = None if text is None else Pattern(typed(text))
-    after = request.query.get("after")
     limit, keys = number_of(request, "limit", MAX_PAGE, MAX_PAGE) or 1, flag_of(request, "keys")
-    rows: list[dict[str, Any]] = []
-    following = None
-    depth, behind = number_of(request, "depth", None), None if after is None else path_of(after)
-    async with visitor.kv.tree(path, pattern, depth, keys=keys, after=behind) as found:
-        async for reading in found:
-            if len(rows) == limit:
-                following = rows[-1]["path"]
-                break
-            rows.append(reading_row(reading) if keys else details_row(reading))
-    page: dict[str, Any] = {"rows": rows, "next": following}
+    depth = number_of(request, "depth", None)
+    async with visitor.kv.tree(path, pattern, depth, keys=keys, after=_after_of(request), limit=limit) as found:
+        rows = [reading_row(reading) if keys else details_row(reading) async for reading in found]
+    page: dict[str, Any] = {"rows": rows, "next": found.next}
     if advice := star_advice(text or ""):
         page["warning"] = advice
     return answer(page)
+
+
+def _after_of(request: web.Request) -> Path | str | None:
+    """Return the `next` of an earlier page, or a path of the caller's choice."""
+    after = request.query.get("after")
+    if after is None:
+        return None
+    snapshot, path = split_after(after)
+    return path_of(path) if snapshot is None else after
 
 
 async def children(request: web.Request, visitor: Visitor) -> web.Response:

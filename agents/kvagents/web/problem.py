@@ -30,6 +30,7 @@ STATUS: Final[Mapping[str, int]] = {
     "too_late": 409,
     "read_only": 409,
     "not_carried_out": 409,
+    "snapshot_gone": 410,
     "cas_failed": 412,
     "too_large": 413,
     "wrong_type": 422,

@@ -7,7 +7,7 @@ devices and people, as in "agent.inv.house.eva is down".
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import msgspec
 
@@ -18,7 +18,7 @@ from kvnode.core.path import Path
 from kvnode.model.effects import OPENINGS
 from kvnode.model.household import paths_in
 from kvnode.model.sources import STATUS
-from kvnode.node.clients.rows import RowEncoder
+from kvnode.node.clients.rows import Instant, RowEncoder
 from kvnode.node.driver import Driver
 from kvnode.security.rights import Rights
 
@@ -35,9 +35,15 @@ class ExcerptEncoder(RowEncoder):
 
     def __init__(self, driver: Driver, whole: RowEncoder, rights: Callable[[], Rights], devices: DeviceIndex) -> None:
         super().__init__(driver.replica, driver.wall_ms, is_stale=driver.is_stale)
-        self._whole: Final = whole
+        self._whole = whole
         self._rights: Final = rights
         self._devices: Final = devices
+
+    def at(self, instant: Instant) -> Self:
+        """See :meth:`RowEncoder.at`."""
+        frozen = super().at(instant)
+        frozen._whole = self._whole.at(instant)
+        return frozen
 
     def got(self, id: int, key: bytes, siblings: Siblings) -> bytes:
         """See :meth:`RowEncoder.got`."""

@@ -20,8 +20,8 @@ from kvnode.core.path import Pattern
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Incarnation, Known
 
+from .cursors import Cursor
 from .rows import Scope, View
-from .streams import Cursor
 from .sweep import Sweep
 from .totals import TotalsTree
 

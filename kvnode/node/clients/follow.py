@@ -6,8 +6,7 @@ appended to the queue. The client may therefore receive an entry twice, which it
 after a newer one.
 
 When reopened, or when the client was too slow, the stream starts with a pass over everything the patterns cover, as a
-watch does (see :mod:`.watch`). For each path behind the cursor the newest change is held back, and these are sent as
-one group when the pass ends.
+watch does (see :mod:`.watch`). The changes that it has held back are sent as one group when it ends.
 """
 
 from __future__ import annotations
@@ -27,9 +26,11 @@ from kvnode.core.pattern_index import PatternIndex
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 
+from .cursors import Entry
 from .filtered_context import FilteredContext
-from .passes import Entry, Pass, bytes_of, news_for, send_rows
+from .passes import Pass, bytes_of, news_for, send_rows
 from .rows import RowEncoder, View
+from .snapshots import TOO_SLOW
 from .streams import FRAME_BYTES, MAX_QUEUE_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
 from .totals import TotalsTree
@@ -112,6 +113,8 @@ class FollowStream(Stream):
         """The size of the live changes and events queued since the queue was last empty, less that of all sent."""
         self._ends: deque[int] = deque()
         """The values of `_put` at which a group of changes ends."""
+        self._held_back = 0
+        """The changes that the last pass has queued. They do not count against the limit until the queue is empty."""
         self._scanned = 0
         """The value of `_put` after the last scan step for added patterns."""
         self._since_marker = 0
@@ -147,10 +150,16 @@ class FollowStream(Stream):
     def close(self) -> None:
         """Unsubscribe from all notifications."""
         self.remove(list(self._patterns))
+        self._drop_pass()
+
+    def _drop_pass(self) -> None:
+        if self._pass is not None:
+            self._pass.scan.close()
 
     def begin(self, kind: int, context: Known | None = None, reason: str = "") -> None:
         """Start a pass over all patterns, regardless of the current state. DELTA requires `context`."""
         self._lost += sum(isinstance(item, EventRow) for item in self._queue)
+        self._drop_pass()
         self._index.revision += 1  # the client's rights may have changed
         self._clear()
         self._newest.clear()
@@ -216,16 +225,20 @@ class FollowStream(Stream):
     def _check_room(self) -> None:
         """Start over if the queue is too long."""
         is_large = self._bytes > MAX_QUEUE_BYTES
-        if not is_large and len(self._queue) + len(self._newest) <= self._max_queue + TURN_KEYS:
+        if not is_large and len(self._queue) + len(self._newest) <= self._max_queue + self._held_back + TURN_KEYS:
             return
         if self._pass is not None:  # during a pass, the queue holds only events
             self._lost += len(self._queue)
             self._clear()
-        elif self._latest:
-            self.begin(FULL)
         else:
             limit = f"{MAX_QUEUE_BYTES >> 20} MiB" if is_large else f"{self._max_queue} changes"
-            self.begin(GAP, reason=f"the reader was too slow: more than {limit} were waiting")
+            self._start_over(f"the reader was too slow: more than {limit} were waiting")
+
+    def _start_over(self, reason: str) -> None:
+        if self._latest:
+            self.begin(FULL)
+        else:
+            self.begin(GAP, reason=reason)
 
     # -- the queue -------------------------------------------------------------------------------------------
 
@@ -243,7 +256,7 @@ class FollowStream(Stream):
     def _clear(self) -> None:
         self._queue.clear()
         self._ends.clear()
-        self._bytes = 0
+        self._bytes = self._held_back = 0
         self._taken = self._scanned = self._put
 
     def _take_newest(self) -> None:
@@ -278,6 +291,8 @@ class FollowStream(Stream):
 
     def produce(self, emit: Emit) -> None:
         """Emit some pending output."""
+        if self._pass is not None and self._pass.scan.is_overtaken:
+            self._start_over(TOO_SLOW)
         if self._begin is not None:
             emit(self._begin)
             self._begin = None
@@ -294,12 +309,12 @@ class FollowStream(Stream):
     # -- a pass over everything ------------------------------------------------------------------------------
 
     def _produce_pass(self, current_pass: Pass, emit: Emit) -> None:
-        send_rows(self, current_pass.rows(self._replica, self._encoder), self._encoder, emit)
+        current_pass.send(self, self._replica, self._encoder, emit)
         if current_pass.scan.done:
             self._end_pass(current_pass, emit)
 
     def _end_pass(self, current_pass: Pass, emit: Emit) -> None:
-        """Finish the pass. Changes behind its cursor follow immediately as one group, ahead of later ones."""
+        """Finish the pass. The changes since its moment follow immediately as one group, ahead of later ones."""
         self._pass = None
         marker, self._sent_context = current_pass.end(self.id, self._replica, filtered=self._view is not None)
         emit(marker if self._filtered is None else self._marker())
@@ -307,6 +322,7 @@ class FollowStream(Stream):
         self._clear()
         if current_pass.behind:
             self._extend(current_pass.behind.items())
+            self._held_back = len(current_pass.behind)
         self._append(self._marker(self._pass_number))
         for event in events:
             self._append(event)
@@ -350,7 +366,7 @@ class FollowStream(Stream):
             send_rows(self, self._changes(), self._encoder, emit, self._flags)
         if self._queue:
             return
-        self._bytes = 0
+        self._bytes = self._held_back = 0
         if self._since_marker >= self._refresh_after and self._replica.is_current:
             emit(self._marker())
 

@@ -22,14 +22,17 @@ from kvnode.transport.connection import Connection, ConnectionClosed
 
 from .changes import ChangesStream
 from .counter_rights import may_sum
+from .cursors import ConflictCursor, Cursor
 from .filtered_context import FilteredContext
 from .follow import FollowStream
 from .gate import Gate, denied
+from .listings import DumpStream, PageStream, TreeStream
 from .outline import OutlineStream
 from .resuming import Resumption, has_peers
 from .rows import RowEncoder, Scope
 from .shared import Shared
-from .streams import BackupStream, ConflictCursor, Cursor, DumpStream, Emit, EventStream, Stream, TreeStream
+from .snapshots import Snapshot
+from .streams import BackupStream, Emit, EventStream, Stream
 from .validation import (
     RequestError,
     behind,
@@ -207,8 +210,7 @@ class OpenStreams:
             self._watches.remove(stream)
         elif isinstance(stream, EventStream):
             self._shared.events.pop(stream, None)
-        elif isinstance(stream, (BackupStream, FollowStream)):
-            stream.close()
+        stream.close()
 
     def _encoder_for(self, request: p.Tree | p.Watch | Follow) -> RowEncoder:
         return self._shared.key_encoder if request.keys else self._shared.encoder_for(self._gate)
@@ -221,14 +223,23 @@ class OpenStreams:
             self._check_sum(request.path)
             scope.totals = None
         if request.conflicts:
-            cursor: Cursor = ConflictCursor(scope, request.after, replica)
+            scope.totals = None
+            cursor: Cursor = ConflictCursor(scope, request.after)
         elif request.branches and request.depth is not None:
             below = self._scope_of(replace(request, depth=None))
             self._open(OutlineStream(request, Cursor(below, request.after), replica, encoder))
             return
         else:
             cursor = Cursor(scope, request.after)
+            if request.snapshot is not None:
+                cursor.snapshot = self._shared.snapshots.find(request.snapshot, scope, self._driver.now().mono)
+            if request.limit is not None:
+                self._open(PageStream(request, cursor, replica, encoder, self._keep))
+                return
         self._open(TreeStream(request.id, request.credits, cursor, replica, encoder, conflicts=request.conflicts))
+
+    def _keep(self, snapshot: Snapshot) -> str:
+        return self._shared.snapshots.keep(snapshot, self._driver.now().mono)
 
     def _check_sum(self, counter: p.Elements) -> None:
         """Raise RequestError if the client would get only a part of a counter."""
@@ -248,7 +259,7 @@ class OpenStreams:
 
     def _dump(self, request: p.Dump) -> None:
         cursor = Cursor(Scope(checked_path(request.path)), request.after)
-        self._open(DumpStream(request.id, request.credits, cursor, self._driver.replica))
+        self._open(DumpStream(request.id, request.credits, cursor, self._driver.replica, self._shared.encoder))
 
     def _backup(self, request: p.Backup) -> None:
         stream = BackupStream(request.id, request.credits, self._driver.backup)

@@ -9,8 +9,10 @@ from kvnode.codec.client_messages import BRANCH, Row, Tree
 from kvnode.core.path import Path, ancestor_key, key_range_end
 from kvnode.core.replica import Replica
 
+from .cursors import JUMP_KEYS, Cursor
+from .listings import TreeStream
 from .rows import ROW_BYTES, RowEncoder
-from .streams import JUMP_KEYS, TURN_KEYS, Cursor, TreeStream
+from .streams import TURN_KEYS
 
 
 class OutlineStream(TreeStream):
@@ -26,7 +28,7 @@ class OutlineStream(TreeStream):
         self._count = 0
         """The values found so far below `_branch`."""
 
-    def _plain_rows(self) -> list[Any]:
+    def _plain_rows(self, most: int) -> list[Any]:
         """Take none, since each entry may belong to a branch."""
         return []
 
@@ -41,7 +43,7 @@ class OutlineStream(TreeStream):
     def _until_jump(self) -> Generator[tuple[Any, int], None, bool]:
         """Yield rows until the cursor's step ends, or has been cut short by counting a whole branch."""
         cursor = self._cursor
-        tree = cursor.scope.totals or self._replica.tree
+        tree = cursor.tree_of(self._replica)
         is_filtered = cursor.scope.is_filtered()
         for key, siblings in cursor.next(self._replica):
             branch = ancestor_key(key, self._levels)
@@ -53,7 +55,7 @@ class OutlineStream(TreeStream):
             self._branch = branch
             if branch == key:
                 yield from self._encoder.parts([(key, siblings)], live_only=True)
-            elif is_filtered:
+            elif is_filtered or not self._encoder.reads(siblings):  # a branch of expired values must not show
                 self._count += self._encoder.reads(siblings)
             else:
                 cursor.at = key_range_end(branch)

@@ -1,13 +1,12 @@
 """Walks a stream's entries in path order and sends them as rows. Shared by watch and follow.
 
-A pass reads the tree incrementally while it keeps changing, with a key as its cursor. For paths behind the
-cursor, the newest change is queued. Changes ahead of the cursor need no handling, since the pass will reach them.
+A pass shows the tree as it was at its first step. For each path that changes later, the newest change is held back.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 from kvnode.codec.client import cost_of, ranges_of, reading_print
 from kvnode.codec.client_messages import DELTA, Marker, Rows
@@ -17,22 +16,12 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.security.rights import STATUS
 
+from .cursors import Entry, Scan
 from .rows import RowEncoder
 from .streams import FRAME_BYTES, Emit, Stream
 
-Entry = tuple[bytes, Siblings]
 _STATUSES: Final = path_key(STATUS)
 """These can read differently without a new version; see :attr:`RowEncoder.absent`."""
-
-
-class Scan(Protocol):
-    """A scan over entries, like :class:`.streams.Cursor`."""
-
-    at: bytes
-    done: bool
-
-    def next(self, replica: Replica) -> Iterator[Entry]:
-        """Yield the next batch of entries, starting at `at`."""
 
 
 class Pass:
@@ -45,10 +34,11 @@ class Pass:
         self.context: Final = context if kind == DELTA else None
         self.fingerprint = 0
         self.behind: dict[bytes, Siblings] = {}
+        """The entries that have changed since the first step."""
 
     def note(self, key: bytes, siblings: Siblings) -> None:
         """Record a change to an entry."""
-        if key < self.scan.at:
+        if self.scan.snapshot is not None:
             self.behind[key] = siblings
 
     def is_new(self, siblings: Siblings) -> bool:
@@ -56,7 +46,18 @@ class Pass:
         context = self.context
         return context is None or any(v.until is not None or not context.has(v.inc, v.tick) for v in siblings)
 
-    def rows(self, replica: Replica, encoder: RowEncoder) -> Iterator[Entry]:
+    def send(self, stream: Stream, replica: Replica, encoder: RowEncoder, emit: Emit) -> None:
+        """Take a step. The scan must not be overtaken."""
+        scan = self.scan
+        if scan.snapshot is not None:
+            encoder = encoder.at(scan.snapshot.instant)
+        send_rows(stream, self._rows(replica, encoder), encoder, emit)
+        if scan.done:
+            scan.close()
+        elif scan.snapshot is None:
+            scan.freeze(replica, encoder.instant())
+
+    def _rows(self, replica: Replica, encoder: RowEncoder) -> Iterator[Entry]:
         """Yield the next batch of entries: either those with a value, or those new to the client."""
         for key, siblings in self.scan.next(replica):
             dots = encoder.live_dots(siblings)

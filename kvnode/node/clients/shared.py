@@ -22,9 +22,13 @@ from .recent_events import KeptReports, RecentEvents
 from .resuming import ReadersAhead
 from .rows import RowEncoder
 from .scan_budget import ScanBudget
+from .snapshots import KeptSnapshots
 from .streams import EventStream
 from .totals import TotalsTree
 from .watch import WatchIndex
+
+SNAPSHOT_SHARE: Final = 8
+"""Snapshots may hold one part in this many of a node's memory limit."""
 
 
 class Shared(ABC):
@@ -49,6 +53,10 @@ class Shared(ABC):
         self.key_encoder: Final = RowEncoder(driver.replica, driver.wall_ms, values=False, is_stale=driver.is_stale)
         self.memory: Final = MemoryLimit(driver.replica.state, limits.memory_bytes) if limits.memory_bytes else None
         self.scans: Final = ScanBudget(driver)
+        self.snapshots: Final = KeptSnapshots()
+        if limits.memory_bytes:
+            moments = driver.replica.tree.moments
+            moments.most_bytes = min(moments.most_bytes, limits.memory_bytes // SNAPSHOT_SHARE)
         self.watches: Final = WatchIndex()
         self.followers: Final = Followers()
         self.totals: Final = TotalsTree(driver.replica.state, driver.wall_ms)

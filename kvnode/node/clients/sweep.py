@@ -11,20 +11,16 @@ from kvnode.core.path import Path, Pattern, key_range_end
 from kvnode.core.pattern_index import PatternIndex
 from kvnode.core.replica import Replica
 
-from .passes import Entry
+from .cursors import Entry, Scan
 from .rows import View
 from .streams import TURN_KEYS
 from .totals import TotalsTree
 
 
-class Sweep:
-    """A scan, in path order, of the entries visible to the client that match any of several patterns.
-
-    `at` is the current key.
-    """
+class Sweep(Scan):
+    """A scan, in path order, of the entries visible to the client that match any of several patterns."""
 
     def __init__(self, patterns: Iterable[Pattern], view: View | None = None, totals: TotalsTree | None = None) -> None:
-        self._totals: Final = totals
         self._view: Final = view
         ranges: list[tuple[bytes, bool, Pattern]] = []
         for pattern in patterns:
@@ -39,7 +35,7 @@ class Sweep:
                 self._ranges.append((low, None if is_exact else end))
             if not is_exact or low < end:
                 self._index.add(pattern, None)
-        self.at = self._ranges[0][0] if self._ranges else b""
+        super().__init__(self._ranges[0][0] if self._ranges else b"", end + b"\0", totals)
         self.done = not self._ranges
 
     @property
@@ -48,9 +44,9 @@ class Sweep:
         return list(self._ranges)
 
     def next(self, replica: Replica) -> Iterator[Entry]:
-        """Yield the next entries, examining at most :data:`TURN_KEYS`, like :meth:`.streams.Cursor.next`."""
+        """See :meth:`Scan.next`."""
         left = TURN_KEYS
-        tree = self._totals or replica.tree
+        tree = self.tree_of(replica)
         ranges = self._ranges
         while ranges:
             low, high = ranges[0]

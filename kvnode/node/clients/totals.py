@@ -11,6 +11,7 @@ addition at the wrong path would hide all the readings of a room.
 
 from __future__ import annotations
 
+import copy
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import reduce
@@ -23,10 +24,12 @@ from kvnode.codec.client import encode_part
 from kvnode.codec.values import ValueCodecError, pack, unpack
 from kvnode.core.effects import Notify
 from kvnode.core.entry import NO_VECTOR, VALUE, Body, Extra, Siblings, Version
+from kvnode.core.moments import Moment
 from kvnode.core.path import Path, ancestor_key, key_range_end, prefix_keys
 from kvnode.core.policy import live
 from kvnode.core.state import State
 from kvnode.core.ticks import name_of
+from kvnode.core.tree import Tree
 from kvnode.data.counters import counter_of_run_share, decimal_sum, is_finite, is_number, share_among
 
 TOTAL: Final = Extra(NO_VECTOR, b"", VALUE, None, None)
@@ -48,14 +51,24 @@ class TotalsTree:
 
     def __init__(self, state: State, wall_ms: Callable[[], int]) -> None:
         self.state: Final = state
-        self._tree: Final = state.tree
-        self._wall_ms: Final = wall_ms
-        self._candidates: Final = set(_counter_keys(state.tree.unordered_keys()))
+        self._tree: Tree | Moment = state.tree
+        self._wall_ms = wall_ms
+        self._candidates = set(_counter_keys(state.tree.unordered_keys()))
         """The keys of all counters, and of some that have ended."""
-        self._ordered: Final = sorted(self._candidates)
+        self._ordered = sorted(self._candidates)
         self._announced: Final[set[bytes]] = set()
         """The counters of which watchers have had a total."""
         self._deferred_count = 0
+
+    def at(self, moment: Moment) -> TotalsTree:
+        """Return a copy for reading, which goes on showing this moment."""
+        now = self._wall_ms()
+        frozen = copy.copy(self)
+        frozen._tree = moment
+        frozen._wall_ms = lambda: now
+        frozen._candidates = self._candidates.copy()
+        frozen._ordered = self._ordered.copy()
+        return frozen
 
     # -- counters --------------------------------------------------------------------------------------------
 
@@ -177,6 +190,10 @@ class TotalsTree:
     def first_keys(self, low: bytes, high: bytes, most: int) -> list[bytes]:
         """Return up to `most` of the first keys in a range, ending before the first counter."""
         return self._tree.first_keys(low, self._plain_until(low, high), most)
+
+    def held_at(self, keys: Sequence[bytes]) -> list[Version | Siblings | None]:
+        """Return the stored entries at keys that :meth:`first_keys` has returned."""
+        return self._tree.held_at(keys)
 
     def count_values(self, low: bytes, high: bytes) -> int:
         """Count the keys in a range that hold a value."""

@@ -64,9 +64,11 @@ def test_a_listing_goes_on_where_it_was_left_off(web: WebProcess):
         if page["next"] is None:
             break
         after = f"&after={page['next']}"
+        web.ask("DELETE", "entries/pages.4.x")
     assert seen == [f"pages.{n}.x" for n in range(5)]
+    assert web.ask("GET", f"entries?path=pages&after={'0' * 16}..pages.1.x").status == 410
     children = web.ask("GET", "children/pages").data["rows"]
-    assert [(child["is_entry"], child["has_more"]) for child in children] == [(False, True)] * 5
+    assert [(child["is_entry"], child["has_more"]) for child in children] == [(False, True)] * 4
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 They connect the real :class:`~kvnode.node.clients.watch.WatchStream` and :class:`~kvnode.client.resume.WatchState`
 through the codec. Each item is checked on arrival: no duplicates, no step back without a reported gap, no omissions
-while connected, and no early marker. At the end, the client must match its node.
+while connected, and at each marker exactly what the node held when the pass began. At the end, the client must match its node.
 """
 
 from __future__ import annotations
@@ -55,9 +55,10 @@ class Watcher:
         """True once the node has sent its marker, after which it must send every change."""
         self._owed: dict[bytes, deque[frozenset[Dot]]] = {}
         """Changes that the client has yet to receive."""
+        self._moment: dict[bytes, frozenset[Dot]] | None = None
+        """The node's state at the first step of the current pass."""
         self._promises: deque[dict[bytes, frozenset[Dot]]] = deque()
-        self._promised: dict[bytes, frozenset[Dot]] = {}
-        """The node's state at the start of the current pass. `_promises` holds it for passes still in flight."""
+        """The same for the passes whose markers are in flight."""
         self._told: dict[bytes, Reading] = {}
         self._past: dict[bytes, set[Dot]] = {}
 
@@ -95,16 +96,18 @@ class Watcher:
         stream.begin(kind, context, "the node is behind" if kind == RESET else "")
 
     def _shown(self) -> dict[bytes, frozenset[Dot]]:
-        """Return the node's live dots by key, omitting entries with an expiry."""
-        tree = self._process.replica.tree.scan() if self._process is not None else ()
-        return {k: frozenset(v.dot for v in s if not v.is_tombstone) for k, s in tree if not _expires(s)}
+        """Return the node's live dots by key."""
+        assert self._process is not None
+        now = self._process.now().wall
+        return {k: frozenset(v.dot for v in s if not v.is_gone(now)) for k, s in self._process.replica.tree.scan()}
 
     def disconnect(self) -> None:
         """Drop the connection and all messages in flight."""
         self._connection += 1
+        if self._stream is not None:
+            self._stream.close()
         self._process = self._stream = None
         self._promises.clear()
-        self._promised.clear()
         self._owed.clear()
         self._live = False
 
@@ -142,13 +145,24 @@ class Watcher:
             return
         while self._stream.ready:
             self._stream.produce(self._emit)
+            if self._stream.is_scanning and self._stream.credits > 0:
+                self._note_moment()
+
+    def _note_moment(self) -> None:
+        if self._moment is None:
+            self._moment = self._shown()
 
     def _emit(self, message: Message) -> int:
         payload = encode_part(message)
         self._arrives = max(self._arrives, self._world.now + self._rng.choice((0, 1, 10, 100)))
         self._world.at(self._arrives, self._receive, self._connection, payload)
         if isinstance(message, Begin):
-            self._promises.append(self._shown())
+            self._moment = None
+        else:
+            self._note_moment()
+        if isinstance(message, Marker) and message.whole:
+            assert self._moment is not None
+            self._promises.append(self._moment)
         if isinstance(message, Begin) or (isinstance(message, Marker) and message.whole):
             self._live = isinstance(message, Marker)
             self._owed.clear()
@@ -164,7 +178,6 @@ class Watcher:
         again = False
         match message:
             case Begin():
-                self._promised = self._promises.popleft()
                 items = self._mirror.begin(message)
             case Rows(_, rows):
                 items = self._mirror.rows(rows)
@@ -173,10 +186,12 @@ class Watcher:
                 items, again = self._mirror.marker(message)
         for item in items:
             self._take(item)
-        if again:
-            self._to_node(connection, self._resync)
-        elif isinstance(message, Marker) and message.whole:
-            self._check_promise()
+        if isinstance(message, Marker) and message.whole:
+            moment = self._promises.popleft()
+            if again:
+                self._to_node(connection, self._resync)
+            else:
+                self._check_moment(moment)
 
     def _grant(self, connection: int, credits: int) -> None:
         stream = self._stream
@@ -227,14 +242,13 @@ class Watcher:
         if owed and owed[0] == item.dots:
             owed.popleft()
 
-    def _check_promise(self) -> None:
-        """At a marker, check that the client has every version that the node held throughout the pass."""
-        now = self._shown()
-        for key, dots in self._promised.items():
-            lacking = sorted((dots & now.get(key, frozenset())) - self._dots(key))
-            if lacking:
-                self._broken(f"got a marker before {lacking[0]} at {Path.from_key(key)}")
-        self._promised.clear()
+    def _check_moment(self, moment: dict[bytes, frozenset[Dot]]) -> None:
+        """At a marker, check that the client has exactly what the node held at the pass's first step."""
+        for key in sorted(moment.keys() | self._told.keys()):
+            held = moment.get(key, frozenset())
+            if held != self._dots(key):
+                text = f"got a snapshot with {_text(self._dots(key))} at {Path.from_key(key)}, which had {_text(held)}"
+                self._world.broken("moment", f"watcher {self._number} {text}")
 
     def _dots(self, key: bytes) -> frozenset[Dot]:
         """Return the dots that the client last received for a path."""
@@ -264,6 +278,7 @@ class Watcher:
             if owed and not _expires(tree.get(key)):
                 self._broken(f"never received {_text(owed[0])} at {Path.from_key(key)}")
         told = {key: dots for key, (dots, _, _) in self._told.items() if not _expires(tree.get(key))}
+        shown = {key: dots for key, dots in shown.items() if not _expires(tree.get(key))}
         for key in sorted(shown.keys() | told.keys()):
             if shown.get(key, frozenset()) != told.get(key, frozenset()):
                 was, has = _text(told.get(key, frozenset())), _text(shown.get(key, frozenset()))

@@ -32,7 +32,10 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
         p.Batch(7, (p.Op(("a", 1), b"\x01", (DOT,), 9),), "disk", 5000, "me"),
         [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me", False, False, None],
     ),
-    (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False, False, False]),
+    (
+        p.Tree(7, ("a",), "a.+", 2, 10, b"k", True, limit=5, snapshot="ab"),
+        [68, 7, ["a"], "a.+", 2, 10, b"k", True, False, False, False, 5, "ab"],
+    ),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
         [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False, None],

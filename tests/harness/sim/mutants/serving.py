@@ -11,6 +11,7 @@ from kvnode.codec.client import ranges_of
 from kvnode.codec.client_messages import Marker, Ranges
 from kvnode.core.change import Change
 from kvnode.core.effects import Refused, Wrote
+from kvnode.core.moments import Moments
 from kvnode.core.ticks import Known, Ticks
 from kvnode.core.validation import refusal
 from kvnode.node import acks
@@ -35,6 +36,11 @@ def produce_marker_first(self: WatchStream, current_pass: Pass, emit: Emit) -> N
         vars(current_pass)["marked"] = True
         emit(Marker(self.id, ranges_of(current_pass.known), True))
     _produce_pass(self, current_pass, emit)
+
+
+@bug("snapshot-from-a-moving-tree", Moments, "preserve", dense("slow", (8, 10), (140, 180)))
+def preserve_nothing(self: Moments, key: bytes) -> None:
+    """A pass reads each entry as it is when it gets there."""
 
 
 @bug("resume-off-by-one", WatchState, "request", dense("slow", (8, 10), (140, 180)))

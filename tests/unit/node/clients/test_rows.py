@@ -15,8 +15,8 @@ from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import NEWEST, Policy
 from kvnode.core.ticks import Dot, Known
 from kvnode.core.tree import Tree
+from kvnode.node.clients.cursors import Cursor
 from kvnode.node.clients.rows import MAX_ROW_BYTES, RowEncoder, Scope
-from kvnode.node.clients.streams import Cursor
 from kvnode.node.clients.watch import WatchIndex, WatchStream
 
 paths = st.lists(st.sampled_from(["a", "b", "c", 1, 2]), max_size=4).map(Path)

@@ -16,6 +16,7 @@ from kvnode.core.ticks import Dot, Known, Ticks
 from kvnode.core.tree import Tree
 from kvnode.node.clients.filtered_context import FilteredContext
 from kvnode.node.clients.rows import RowEncoder, Scope
+from kvnode.node.clients.snapshots import TOO_SLOW
 from kvnode.node.clients.watch import WatchStream
 
 INC = "n~0123456789abcdef"
@@ -121,7 +122,7 @@ def test_before_it_begins_nothing_is_kept() -> None:
         assert node.turns() == []
 
 
-def test_changes_behind_the_pass_follow_the_marker_whose_context_leaves_them_out() -> None:
+def test_changes_during_the_pass_follow_the_marker_whose_context_leaves_them_out() -> None:
     node = Node(credits=1)
     for path in "abc":
         node.write(path, 0)
@@ -132,7 +133,7 @@ def test_changes_behind_the_pass_follow_the_marker_whose_context_leaves_them_out
     node.write("c", 3)
     node.write("d", 4)
     node.watch.grant(10)
-    assert node.turns() == [("b", 0), ("c", 3), ("d", 4), marker(1, 4), ("a", 2)]
+    assert node.turns() == [("b", 0), ("c", 0), marker(1, 4), ("a", 2), ("c", 3), ("d", 4)]
 
 
 def test_without_such_changes_the_context_is_what_is_known_at_the_end() -> None:
@@ -141,9 +142,23 @@ def test_without_such_changes_the_context_is_what_is_known_at_the_end() -> None:
         node.write(path, 0)
     node.watch.begin(p.FULL)
     assert node.turn() == [FULL, ("a", 0)]
+    node.tick += 1
+    node.known.add(INC, node.tick)
+    node.watch.grant(10)
+    assert node.turns() == [("b", 0), marker(1, 4)]
+    assert node.tree.moments.open == []
+
+
+def test_a_pass_that_holds_too_much_starts_again_after_a_gap() -> None:
+    node = Node(credits=1)
+    for path in "abc":
+        node.write(path, 0)
+    node.watch.begin(p.FULL)
+    assert node.turn() == [FULL, ("a", 0)]
+    node.tree.moments.most_bytes = 1
     node.write("c", 1)
     node.watch.grant(10)
-    assert node.turns() == [("b", 0), ("c", 1), marker(1, 4)]
+    assert node.turns() == [p.Begin(7, p.GAP, TOO_SLOW), ("a", 0), ("b", 0), ("c", 1), marker(1, 5)]
 
 
 def test_a_node_in_doubt_claims_only_what_it_knew_at_the_start() -> None:
