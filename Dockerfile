@@ -114,11 +114,9 @@ CMD ["agent", "list"]
 FROM base AS node
 COPY --from=build-node /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
-# The node must be reachable from other containers. Until its cluster is secured, it is open to all who can reach its port,
-# and warns of that. docs/how-to/try-containers.md shows how to secure it before you publish the port.
+# The node must be reachable from other containers, so it starts only once it is secured, and otherwise says how to do that.
 ENV KVNODE_DATA=/var/lib/kvnode \
     KVNODE_LISTEN=0.0.0.0:27590 \
-    KVNODE_INSECURE=true \
     KVNODE_HTTP=127.0.0.1:27591
 USER 990:990
 WORKDIR /var/lib/kvnode

@@ -7,6 +7,7 @@
 #
 # Each agent names all three nodes, so any one of them can stop.
 # This cluster is open, and its ports are published on loopback only. docs/how-to/try-containers.md shows how to start it secured.
+# KVNODE_INSECURE lets the nodes start without keys. It has no effect once the cluster is locked.
 
 include: [compose/agents.yml]
 
@@ -23,6 +24,7 @@ services:
     pull_policy: missing
     environment:
       KVNODE_NAME: attic
+      KVNODE_INSECURE: "true"
       KVNODE_PEERS: cellar:27590,garage:27590
     ports: ["127.0.0.1:27590:27590"]
     volumes: ["attic:/var/lib/kvnode", "sockets:/run/kvnode"]
@@ -31,6 +33,7 @@ services:
     <<: *node
     environment:
       KVNODE_NAME: cellar
+      KVNODE_INSECURE: "true"
       KVNODE_PEERS: attic:27590,garage:27590
     ports: ["127.0.0.1:27591:27590"]
     volumes: ["cellar:/var/lib/kvnode"]
@@ -39,6 +42,7 @@ services:
     <<: *node
     environment:
       KVNODE_NAME: garage
+      KVNODE_INSECURE: "true"
       KVNODE_PEERS: attic:27590,cellar:27590
     ports: ["127.0.0.1:27592:27590"]
     volumes: ["garage:/var/lib/kvnode"]

@@ -63,10 +63,10 @@ UNRUN: Final = {
         "docker compose exec attic kv watch home": COMPOSE,
         "docker compose --profile knx --profile mqtt --profile hass up --build --detach": COMPOSE,
         "docker build --tag kvnode .": IMAGE,
-        f"{RUN_NODE} --network none kvnode": IMAGE,
+        f"{RUN_NODE} --env KVNODE_LISTEN=127.0.0.1:27590 kvnode": IMAGE,
         "docker exec attic kv cluster provision /run/kvnode/attic.sock --timeout 60": IMAGE,
         "docker rm --force attic": IMAGE,
-        f"{RUN_NODE} --env KVNODE_INSECURE=false --publish 27590:27590 --restart unless-stopped kvnode": IMAGE,
+        f"{RUN_NODE} --publish 27590:27590 --restart unless-stopped kvnode": IMAGE,
         "docker compose ps": COMPOSE,
         "docker compose --profile '*' config --format json"
         " | python3 compose/secure.py docker-compose.override.yml": COMPOSE,

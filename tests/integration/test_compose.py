@@ -20,7 +20,7 @@ import pytest
 from compose.secure import secured
 from kvnode.client import Change
 from kvnode.client.sync import connect
-from kvnode.node.config.load import load
+from kvnode.node.config.load import ConfigError, load
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.integration.build_context import ROOT
 from tests.support.command_lines import parsed
@@ -97,6 +97,27 @@ def test_a_node_takes_its_environment(services: dict[str, Any], name: str) -> No
     assert all(peer.port == port["target"] for peer in settings.config.peer_addresses)
     (volume,) = (volume for volume in service["volumes"] if volume["source"] == name)
     assert volume["target"] == settings.config.data
+
+
+def test_the_image_alone_starts_only_a_secured_node(tmp_path: Path) -> None:
+    bare = image_environment() | {"KVNODE_NAME": "attic", "KVNODE_DATA": str(tmp_path)}
+    with pytest.raises(ConfigError) as refusal:
+        load(env=bare)
+    advice = re.search(r"with (KVNODE_LISTEN)=(\S+)\), run kv cluster secure", refusal.value.lines[0])
+    assert advice is not None
+    assert load(env=bare | {advice[1]: advice[2]}).config.listen_address.is_loopback
+    (tmp_path / "key.pem").touch()
+    assert not load(env=bare).config.insecure
+
+
+@pytest.mark.parametrize("example", ["home-assistant", "serial"])
+def test_the_nodes_of_an_example_start(example: str) -> None:
+    config = compose("config", "--format", "json", file=f"docs/examples/{example}/compose.yml")
+    nodes = [service for service in json.loads(config)["services"].values() if service["image"] == "kvnode:local"]
+    assert nodes
+    for node in nodes:
+        assert load(env=image_environment() | node["environment"]).warnings == ()
+        assert "ports" not in node
 
 
 def test_each_image_is_built_once() -> None:

@@ -33,9 +33,8 @@ def repeat_until(machine: Machine, command: str) -> None:
 
 
 def start_node(machine: Machine, options: str) -> None:
-    machine.sh(
-        f"docker rm --force node; docker run --detach --name node --network none {options} node node run --name a"
-    )
+    run = "node run --name a --listen 127.0.0.1:27590"
+    machine.sh(f"docker rm --force node; docker run --detach --name node --network none {options} node {run}")
     repeat_until(machine, "docker exec node kv status")
 
 

@@ -589,7 +589,7 @@ def test_an_unplugged_standby_with_published_ports_stays_a_standby(site: Site) -
     for machine, other in ((attic, shed), (shed, attic)):
         machine.new_disk(site.template)
         machine.boot()
-        node = f"node run --name {machine.name} --peer {other.address}:27590"
+        node = f"node run --name {machine.name} --peer {other.address}:27590 --insecure"
         agent = "agent run hass house --node 172.17.0.2:27590"
         machine.sh("docker build --tag node .; docker build --target agent --tag agent .")
         machine.sh(f"docker run --detach --name node --publish 27590:27590 node {node}")

@@ -8,6 +8,8 @@
 #     docker compose exec attic kv set home.attic.temp 21.5
 #     docker compose exec attic kv set @.about.home.attic.temp '{"kind": "temperature", "hass": true}'
 #     docker compose stop attic attic-mqtt attic-hass
+#
+# This demo is not secured, so it publishes no port of a node or a broker.
 name: kvnode-home-assistant
 
 x-node: &node
@@ -35,7 +37,7 @@ services:
   attic:
     <<: *node
     build: ../../..
-    environment: {KVNODE_NAME: attic, KVNODE_PEERS: "cellar:27590"}
+    environment: {KVNODE_NAME: attic, KVNODE_PEERS: "cellar:27590", KVNODE_INSECURE: "true"}
     volumes: ["attic:/var/lib/kvnode"]
   attic-mqtt:
     <<: *broker
@@ -48,7 +50,7 @@ services:
 
   cellar:
     <<: *node
-    environment: {KVNODE_NAME: cellar, KVNODE_PEERS: "attic:27590"}
+    environment: {KVNODE_NAME: cellar, KVNODE_PEERS: "attic:27590", KVNODE_INSECURE: "true"}
     volumes: ["cellar:/var/lib/kvnode"]
   cellar-mqtt:
     <<: *broker

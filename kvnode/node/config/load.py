@@ -257,8 +257,9 @@ def _cross_checks(config: NodeConfig) -> Iterator[tuple[str, str]]:
         yield (
             "listen",
             f"expected a loopback address, because {config.listen_address.host} is open to the network, and this node "
-            "is not in a secured cluster: join one first (kv node join), "
-            "or allow it with --insecure (insecure: true)",
+            "is not in a secured cluster: start it on loopback (in a container, with KVNODE_LISTEN=127.0.0.1:27590), "
+            "run kv cluster secure or kv node join there, and start it again; "
+            "or let anyone read and write everything with --insecure (insecure: true, KVNODE_INSECURE=true)",
         )
     if config.mdns is True and not config.encrypted:
         yield (
