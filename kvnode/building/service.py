@@ -74,6 +74,7 @@ from kvnode.transport.base import Listener
 from kvnode.transport.by_kind import TransportByKind
 from kvnode.transport.tasks import background_tasks, first_in
 
+from .access.lock import AutomaticLock
 from .application import Building
 from .election.candidate import Candidate
 from .election.witnesses import Lan, Surroundings
@@ -128,6 +129,8 @@ class Node:
         self.address: Final = listeners[0].address
         self._transport: Final = TransportByKind()
         self._mdns: Final = Mdns(config, self.address, self._mdns_hosts)
+        # It hears of a new key before the peers do, which then drop their unencrypted links.
+        self._lock: Final = AutomaticLock(self.driver, self.membership, lambda: self.peers.proofs())
         self.peers: Final = Peers(
             self.driver,
             self._transport,
@@ -163,7 +166,9 @@ class Node:
         self.clients: Final = ClientServer(
             self.driver, self._building, limits=limits, inspector=inspector, membership=self.membership
         )
-        self._reception: Final = Reception(self.membership, self.peers, self.clients, insecure=config.insecure)
+        self._reception: Final = Reception(
+            self.membership, self.peers, self.clients, insecure=config.insecure, on_client=self._lock.on_client
+        )
         self._listeners: Final = listeners
         self._advertise: Final = advertise
         self._manager: Final = ServiceManager()
@@ -188,6 +193,8 @@ class Node:
         """Run until `stop`; `ready` is called once the node serves, `restart` for an upgrade. Raises StartError."""
         async with anyio.create_task_group() as tasks:
             await tasks.start(self._drive)
+            self._lock.on_trust_change()
+            tasks.start_soon(self._lock.run)
             await self._start_health(tasks)
             if self.config.mdns is True:
                 await tasks.start(self._mdns.announce_always)
@@ -213,10 +220,10 @@ class Node:
                 tasks.start_soon(self._serve, listener, users.get(listener.address.path))
             for each in (found for found in self.config.user_sockets if found.user == EACH_AGENT):
                 tasks.start_soon(serve_each_agent, each, self.membership, self._serve)
-            if self.config.insecure and not self.address.is_loopback and self.membership.allows_plain:
+            if self.config.insecure and not self.address.is_loopback and not self.membership.is_secured:
                 _log.warning(
                     "THIS STORE IS OPEN: anyone who can reach its port can read and write everything; "
-                    "to close it, run kv cluster secure, and then kv cluster lock"
+                    "to close it, run kv cluster secure"
                 )
             _log.info("ready", extra={"address": str(self.address), "entries": len(self.replica.tree)})
             ready(self.address)

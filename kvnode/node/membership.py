@@ -8,10 +8,11 @@ socket act as the operator.
 from __future__ import annotations
 
 import logging
+import os
 import ssl
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -20,9 +21,10 @@ from kvnode.codec.client_messages import Auth
 from kvnode.codec.framing import HEADER_BYTES
 from kvnode.core.path import Path as TreePath
 from kvnode.data.clock import SYSTEM
+from kvnode.data.system.private_files import write_private
 from kvnode.security.certificates import acceptor, dialler
 from kvnode.security.greeting import Other, Stranger, accept, dial, raw_statements, read_statements
-from kvnode.security.identity import Identity
+from kvnode.security.identity import LOCKED, Identity
 from kvnode.security.keys import PrivateKey, id_of
 from kvnode.security.last_use import place_of
 from kvnode.security.logins import logins_of
@@ -42,6 +44,8 @@ log: Final = logging.getLogger(__name__)
 
 PLAIN: Final = "plain"
 """The setting that admits unencrypted nodes and clients while a cluster is being secured."""
+UNLOCKED: Final = "unlocked"
+"""The kind of the report, and the code of the error, for as long as a secured node admits them."""
 
 
 class Caller(NamedTuple):
@@ -90,6 +94,9 @@ class Membership:
         self._cannot_encrypt: Final[set[Address]] = set()
         """Addresses whose encrypted greeting failed. The next attempt is unencrypted, if that is allowed."""
         self._listeners: Final[list[Callable[[bytes], None]]] = []
+        self._has_locked = identity is not None and os.path.exists(identity.folder / LOCKED)
+        self.awaited: dict[str, list[str]] | None = None
+        """The ``hosts`` and ``agents`` for which a secured node stays unlocked, if it does."""
         if identity is not None:
             identity.on_new = self._changed
 
@@ -106,10 +113,29 @@ class Membership:
     @property
     def allows_plain(self) -> bool:
         """True if unencrypted network connections are allowed."""
-        if self.identity is None:
-            return True
-        found = self.identity.trust.value(SETTING, PLAIN)
+        return self.identity is None or (self.set_allows_plain and not self._has_locked)
+
+    @property
+    def set_allows_plain(self) -> bool:
+        """True if the cluster was secured while it ran, and no admin has locked it."""
+        found = None if self.identity is None else self.identity.trust.value(SETTING, PLAIN)
         return found is not None and found.get("allowed") is True
+
+    def lock(self) -> None:
+        """Refuse unencrypted connections for good, although the trust set allows them."""
+        assert self.identity is not None
+        self._has_locked = True
+        self._close_plain("the cluster now requires encryption")
+        try:
+            write_private(self.identity.folder / LOCKED, b"")
+        except OSError as error:
+            log.warning("cannot save the lock, so the next start decides again: %s", error)
+
+    def status(self) -> dict[str, Any]:
+        """Return the fields of a secured node's status: whether it is locked, and otherwise what it awaits."""
+        if self.identity is None:
+            return {}
+        return {"locked": not self.allows_plain} | ({} if self.awaited is None else {"awaited": self.awaited})
 
     def on_change(self, tell: Callable[[bytes], None]) -> None:
         """Register `tell` to be called after each trust set change, with the update for linked nodes."""
@@ -272,6 +298,8 @@ class Membership:
             raise StatementError("a node without a data folder cannot join a secured cluster")
         if value is None or value.get("key") != key.public:
             raise StatementError(f"the cluster does not know this node as {self._name!r}")
+        if self.identity is None:
+            (self._folder / LOCKED).unlink(missing_ok=True)  # that of a former cluster
         self.identity = Identity.create(self._folder, key, trust)
         self.identity.on_new = self._changed
         self._contexts = None

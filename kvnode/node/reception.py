@@ -49,10 +49,20 @@ class Reception:
     """Dispatches connections to `peers` and `clients`.
 
     Unless the node is `insecure`, it refuses unencrypted connections from other machines even before the cluster is
-    locked.
+    locked. `on_client` gets the author of each client that comes or goes, whether it is unencrypted on the port, and
+    whether it is connected.
     """
 
-    def __init__(self, membership: Membership, peers: Peers, clients: ClientServer, *, insecure: bool = False) -> None:
+    def __init__(
+        self,
+        membership: Membership,
+        peers: Peers,
+        clients: ClientServer,
+        *,
+        insecure: bool = False,
+        on_client: Callable[[str, bool, bool], None] = lambda author, is_plain, is_connected: None,
+    ) -> None:
+        self._on_client: Final = on_client
         self._insecure: Final = insecure
         self._membership: Final = membership
         self._peers: Final = peers
@@ -98,7 +108,7 @@ class Reception:
             return await _refuse_greeting(connection, data, str(err))
         self._greeting.done(connection)
         if isinstance(hello, ClientHello):
-            return await self._clients.serve(connection, frames, hello, caller)
+            return await self._serve_client(connection, frames, hello, caller)
         if _is_greeting(hello):
             why = "a `who` is sent once, over TLS, and only by a client that has presented a P-256 key"
             return await refuse(connection, "login_required", why)
@@ -106,6 +116,18 @@ class Reception:
             return "it asks for a link, but has not proved to be a node of this cluster"
         await self._peers.serve(connection, frames, hello, caller.node)
         return None
+
+    async def _serve_client(
+        self, connection: Connection, frames: Frames, hello: ClientHello, caller: Caller
+    ) -> str | None:
+        if not caller.is_known:
+            return await self._clients.serve(connection, frames, hello, caller)
+        is_plain = caller.user is None and not caller.is_local
+        self._on_client(hello.author, is_plain, True)
+        try:
+            return await self._clients.serve(connection, frames, hello, caller)
+        finally:
+            self._on_client(hello.author, is_plain, False)
 
     def _may_link(self, caller: Caller) -> bool:
         if caller.is_local and self._membership.is_secured:

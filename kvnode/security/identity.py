@@ -7,6 +7,7 @@ key.pem     the private key; only its owner can read it. It is in no backup
 trust       the statements of the set, replaced as a whole, on disk before they take effect
 invitation  both in one text, for joining unattended; it replaces the other two and is then deleted
 members     on a node, the addresses of the other members
+locked      on a node, nothing; it exists once the node has locked itself
 =========== ====================================================================================
 """
 
@@ -27,6 +28,7 @@ from .trustset import Taken, TrustSet
 KEY: Final = "key.pem"
 TRUST: Final = "trust"
 MEMBERS: Final = "members"
+LOCKED: Final = "locked"
 INVITED_BY: Final = "invited-by"
 """The file in a node's folder with the addresses that its invitation has named."""
 INVITATION: Final = "invitation"

@@ -27,7 +27,7 @@ SILENT = re.compile(r"kv (knx monitor|(\w+ )?watch)")
 """Those of them that need not print anything when they start."""
 ELSEWHERE = re.compile(r"\w\.lan\b|\.example\b|\.local\b|0\.0\.0\.0|\[::\]|/etc/|/var/|/dev/|/run/|^(sudo|ssh|docker)")
 """No command may reach beyond loopback and the test's folder."""
-SECURE = ("kv cluster secure --yes", "kv cluster lock")
+SECURE = ("kv cluster secure --yes",)
 
 
 @dataclass(frozen=True)

@@ -52,7 +52,6 @@ class House(Walk):
             host.type("kv node join 6PJ6GB-VXF8WV-5TSWJ8")
         assert securing.process.wait(TIMEOUT_S) == 0
         assert "has not joined" not in admin.type("kv cluster members")
-        admin.type("kv cluster lock")
         self.replicates(admin, *others)
 
     def replicates(self, writer: Host, *readers: Host) -> None:

@@ -27,6 +27,7 @@ from kvagents.meter.simulated import dsmr_frame
 from kvagents.mqtt.passwords import Hash, password_file
 from kvhouse.planning.applying import MAX_CHANGES
 from kvnode.cli.processes.ports import free_port
+from kvnode.client import sync
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.houses.advice.printed import unheard
@@ -185,11 +186,11 @@ def test_a_node_that_is_down_is_started(real_house: RealHouse, owner: Reader) ->
 
 def test_a_secured_cluster_is_locked(real_house: RealHouse, owner: Reader) -> None:
     with NodeProcess("attic", real_house.root, socket=real_house.root / "attic.sock") as attic:
+        with sync.connect(attic.listen, author="rules/house") as agent:
+            agent.set("@.status.agent.rules.house", {"state": "stopped"})
         real_house.kv("cluster", "secure", "--yes", "--node", attic.address)
         real_house.kv("set", "notes.goal", 20, "--node", attic.listen)
-        owner.types(
-            owner.reads("all agents have keys, run (kv cluster lock)", *doctor(attic))[1], "--node", attic.address
-        )
+        owner.types(owner.reads("or shut them out: (kv cluster lock)", *doctor(attic))[1], "--node", attic.address)
         assert "no problems found" in real_house.kv(*doctor(attic))
         assert real_house.kv("get", "notes.goal", "--node", attic.address) == "20"
         shutil.rmtree(real_house.root / "kvnode/admin")

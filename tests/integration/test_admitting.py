@@ -61,9 +61,9 @@ def writer_of(node, path):
     return anyio.run(read)
 
 
-def write_as_agent(node, folder, entries):
+def write_as_agent(node, folder, entries, author="kv"):
     async def write():
-        async with connect(node.listen, identity=Identity.load(folder), author="kv") as agent:
+        async with connect(node.listen, identity=Identity.load(folder), author=author) as agent:
             for path, value in entries.items():
                 await agent.set(path, value)
 
@@ -81,9 +81,12 @@ def test_an_admin_starts_an_agent_with_its_own_key_and_rights(kv, attic, start, 
     assert kv(f"may {USER} write home.door", expect=1).startswith("no")
 
 
-def test_an_admin_needs_no_socket_until_the_cluster_is_locked(attic, start):
-    start(f"series past --node {attic.listen}")("series/past is admitted as series-past-attic")
-    assert writer_of(attic, "@.status.agent.series.past") == "series-past-attic"
+def test_an_admin_needs_no_socket_until_the_cluster_is_locked(kv, tmp_path, start):
+    with NodeProcess("shed", tmp_path, socket=tmp_path / "s.sock") as shed:
+        write_as_agent(shed, tmp_path, {"@.status.agent.series.past": {"state": "stopped"}}, author="series/past")
+        assert "the agent series/past on shed" in kv("cluster secure --yes --node", shed.address)
+        start(f"series past --node {shed.listen}")("series/past is admitted as series-past-shed")
+        wait_for(lambda: '"locked": true' in kv("status --format json --node", shed.address), "the lock")
 
 
 def test_an_agent_on_another_host_waits_for_an_admin(kv, attic, start, tmp_path):

@@ -71,8 +71,8 @@ def test_a_house_is_secured_and_a_host_put_out(house: House) -> None:
         recovery = re.search(r"^    (\S+)$", err, re.MULTILINE)
     assert recovery is not None
     assert "already in a secured cluster" in house.kv("node", "join", code[1], at="cellar", expect=4)
-    assert "secured but not locked" in house.kv("doctor", expect=1)
-    assert "the cluster is locked" in house.kv("cluster", "lock")
+    assert "the host cellar" in err
+    assert "the cluster is locked" in err
     with house.start("doctor") as doctor:
         assert "not locked" not in doctor.communicate(timeout=60)[0]
     house.kv("set", "home.lamp", "true", "--ack", "peer:1", "--timeout", "30")

@@ -196,9 +196,8 @@ def test_users_with_a_key_on_a_host_are_removed_with_it(kv, attic, tmp_path):
     assert "door" not in kv("user list")
 
 
-def test_a_single_host_serves_programs_without_a_key_until_it_is_locked(kv, attic):
-    kv("set home.lamp on --node", attic.listen)
-    kv("cluster lock")
+def test_a_single_host_is_locked_at_once(kv, attic):
+    kv("set home.lamp on")
     assert "secured" in kv("get home.lamp --node", attic.listen, expect=4)
 
 

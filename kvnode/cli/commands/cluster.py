@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+import anyio
 import asyncclick as click
 
 from kvnode.cli.arguments.rows import check_names
@@ -13,11 +14,13 @@ from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.trust.admin import Admin, administering, create_admin, discard_admin, held_by
+from kvnode.cli.trust.admin import Admin, administering, create_admin, discard_admin, held_by, is_unlocked
 from kvnode.cli.trust.key_files import admin_folder
 from kvnode.core.path import Path as TreePath
 from kvnode.data.text.printable import printable
 from kvnode.service.installation import Installation
+
+LOOK_AGAIN_S: Final = 0.1
 
 cluster: Final = KvGroup(
     "cluster",
@@ -27,7 +30,7 @@ cluster: Final = KvGroup(
         "invite": Lazy("cluster:invite", "Print a join code and wait for new hosts."),
         "remove": Lazy("cluster:remove", "Remove a host from the cluster."),
         "admit": Lazy("cluster:admit", "Readmit a removed host or user with their old key."),
-        "lock": Lazy("cluster:lock", "Require encryption, once all hosts have joined."),
+        "lock": Lazy("cluster:lock", "Require keys now, without waiting for hosts and agents."),
         "certificates": Lazy("cluster:certificates", "Print the certificates that MQTT clients should trust."),
         "recover": Lazy("cluster_admin:recover", "Create a new admin key with the recovery code."),
         "admin": Lazy("cluster_admin:admin", "Add and remove admins, with the recovery code."),
@@ -47,13 +50,14 @@ cluster: Final = KvGroup(
 async def members(console: Console) -> None:
     """List the nodes, users and admins of the cluster."""
     from kvnode.security.keys import id_of
-    from kvnode.security.statements import NODE, SETTING, USER
+    from kvnode.security.statements import NODE, USER
 
     async with console.session() as link:
         trust = await held_by(link)
         with link.limit():
             status = await link.client.status()
         others = await _other_nodes(link) if "peers" in status else []
+        is_open = "peers" in status and await is_unlocked(link, trust)
     reached = _reached(status)
     rows = []
     for kind in (NODE, USER):
@@ -71,8 +75,24 @@ async def members(console: Console) -> None:
     for id, value in trust.admins().items():
         rows.append({"kind": "admin", "name": str(value.get("label", "")), "state": "", "key": id.hex()})
     console.show({"KIND": "kind", "NAME": "name", "STATE": "state", "KEY": lambda row: row["key"] or "-"}, rows)
-    if console.format == "human" and (trust.value(SETTING, "plain") or {}).get("allowed"):
-        complain("unencrypted connections are still accepted; run kv cluster lock to refuse them")
+    if console.format == "human" and is_open:
+        _name_awaited(status)
+
+
+def _name_awaited(status: Mapping[str, Any]) -> None:
+    """Say which hosts and agents keep a secured node from locking itself."""
+    awaited = status.get("awaited")
+    if awaited is None:
+        complain("programs without a key still have all rights; upgrade the node, or run kv cluster lock")
+        return
+    complain("programs without a key still have all rights; the cluster locks itself once these have keys:")
+    for host in awaited["hosts"]:
+        complain(f"  the host {host}")
+    for agent in awaited["agents"]:
+        name = agent.partition(" ")[0]
+        command = f"kv agent install {name.replace('/', ' ')}" if "/" in name else f"kv {name} install"
+        complain(f"  the agent {agent}: repeat {command} there, with its options")
+    complain("to shut them out instead, run kv cluster lock")
 
 
 @command("secure", examples=("kv cluster secure", "kv cluster secure --renew"))
@@ -85,8 +105,9 @@ async def secure(console: Console, sure: bool, new: bool, renew: bool = False) -
     Creates an admin key, stored for your user on this host, and a recovery code. The recovery code is shown only once,
     so write it down. The node keeps running.
 
-    The command then prints a join code and waits for the other hosts; run kv node join CODE on each. Hosts that have
-    not joined, and agents without a key, can still connect until you run kv cluster lock.
+    The command then prints a join code and waits for the other hosts; run kv node join CODE on each. The cluster
+    locks itself as soon as all hosts and agents have keys, and from then on refuses programs without one. Until then,
+    kv status names those that it awaits.
     """
     from kvnode.cli.trust.admission import found_cluster, wait_for
     from kvnode.client import Refused
@@ -111,12 +132,38 @@ async def secure(console: Console, sure: bool, new: bool, renew: bool = False) -
             discard_admin()
             raise
         complain(f"{link.client.node} is secured; the admin key is in {admin_folder()}")
-        complain("agents need keys: repeat kv agent install for each")
-        if is_open:
-            complain("unencrypted connections are accepted until you run kv cluster lock")
-        if others:
-            async with admin.turn():
-                await wait_for(link, admin, others, "kv node join CODE" + " --new" * new)
+        if not is_open:
+            complain("agents need keys: repeat kv agent install for each")
+        async with admin.turn():
+            if is_open:
+                await _await_keys(link, admin, others)
+            elif others:
+                await wait_for(link, admin, others, "kv node join CODE --new")
+
+
+async def _await_keys(link: CommandSession, admin: Admin, members: Sequence[str]) -> None:
+    """Admit the other hosts of a cluster that was open, and say whether it has locked itself."""
+    from kvnode.cli.trust.admission import wait_for
+    from kvnode.security.statements import SETTING
+
+    with link.limit():
+        status = await link.client.status()
+    if hosts := sorted({*members, *_awaited_hosts(status)}):
+        _name_awaited(status)
+        await wait_for(link, admin, hosts, "kv node join CODE")
+        with anyio.move_on_after(link.timeout_s):  # the last host has yet to link with its key
+            while _awaited_hosts(status := await link.client.status()):  # noqa: ASYNC110  # a status sends no event
+                await anyio.sleep(LOOK_AGAIN_S)
+    if not status.get("locked"):
+        _name_awaited(status)
+        return
+    if not status.get("view"):  # a partial replica does not know the agents of other hosts
+        await admin.change(SETTING, "plain", {"allowed": False})  # older nodes do not lock themselves
+    complain("the cluster is locked: programs need a key or a login, except on a node's Unix socket")
+
+
+def _awaited_hosts(status: Mapping[str, Any]) -> list[str]:
+    return list(status.get("awaited", {}).get("hosts", ()))
 
 
 async def _renew(link: CommandSession, *, sure: bool) -> None:
@@ -139,6 +186,7 @@ async def _renew(link: CommandSession, *, sure: bool) -> None:
         if link_file().exists():
             complain(f"the owner's new login link is in {link_file()}")
         complain("the users and their logins are kept; check with kv user list that you know them all")
+        complain("Python programs with a login refuse the renewed cluster, and their error says what to do")
         if users := renewal.users_with_keys(old):
             complain(f"these need new keys, by kv user invite or kv agent install: {', '.join(users)}")
         for secret in await secrets_in_backup(link.client, trust):
@@ -295,13 +343,20 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
 
 @command("lock", examples=("kv cluster lock",))
 async def lock(console: Console) -> None:
-    """Refuse unencrypted connections from now on. Lists the hosts and programs that this shuts out."""
+    """Refuse unencrypted connections from now on. Lists the hosts and programs that this shuts out.
+
+    A secured cluster locks itself once all hosts and agents have keys. Use this if one of them will never get one.
+    """
     from kvnode.security.statements import NODE, SETTING
 
     async with administering(console) as (link, admin):
         missing = [name for name in await _other_nodes(link) if admin.trust.value(NODE, name) is None]
         with link.limit():
-            plain = (await link.client.status()).get("plain_clients", ())
+            status = await link.client.status()
+        missing = sorted({*missing, *_awaited_hosts(status)})
+        agents = status.get("awaited", {}).get("agents", ())
+        named = {agent.partition(" ")[0] for agent in agents}
+        plain = [*agents, *(label for label in status.get("plain_clients", ()) if label.partition(" ")[0] not in named)]
         await admin.change(SETTING, "plain", {"allowed": False})
     for label in plain:
         complain(f"{label} has no key and is now locked out; create one with kv agent install or kv user invite")

@@ -21,7 +21,6 @@ from kvnode.model.health import HEALTH, PROGRAM_FAILED, HostHealth
 from kvnode.model.holds import Decision, far_rules
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.own_files import OwnFiles
-from kvnode.security.statements import SETTING
 
 if TYPE_CHECKING:
     from kvnode.client import Client
@@ -48,7 +47,6 @@ async def agent_findings(client: Client) -> list[Finding]:
         _ignored,
         _doubtful,
         grant_findings,
-        _unlocked,
         _far_rules,
         _stale_files,
         _backups,
@@ -113,17 +111,6 @@ async def hosts_of_house(client: Client) -> Collection[str]:
     """Return the hosts of the last apply."""
     record = await visible(client, RECORD)
     return list(record.value.get("hosts", {})) if record is not None and isinstance(record.value, dict) else ()
-
-
-async def _unlocked(client: Client) -> AsyncIterator[Finding]:
-    try:
-        trust = await client.trust.get()
-    except Refused:
-        return
-    plain = None if trust is None else trust.value(SETTING, "plain")
-    if plain is not None and plain.get("allowed"):
-        what = "the cluster is secured but not locked: it still accepts unencrypted connections, which have all rights"
-        yield "warning", "security", what, "once all hosts have joined and all agents have keys, run kv cluster lock"
 
 
 async def _open_errors(client: Client) -> list[tuple[Path, ErrorRecord, bool]]:

@@ -196,6 +196,16 @@ async def held_by(link: CommandSession) -> TrustSet:
     return trust
 
 
+async def is_unlocked(link: CommandSession, trust: TrustSet) -> bool:
+    """Return True if the secured node still admits programs without a key."""
+    from kvnode.security.statements import SETTING
+
+    if not (trust.value(SETTING, "plain") or {}).get("allowed"):
+        return False
+    with link.limit():
+        return not (await link.client.status()).get("locked")
+
+
 class Admin:
     """An admin session. Read and sign only during a :meth:`turn`."""
 

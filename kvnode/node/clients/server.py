@@ -121,7 +121,7 @@ class ClientServer(Shared):
         }
         plain = sorted({session.label for session in sessions if session.is_plain})
         status = self.driver.status() | {"clients": clients} | ({"plain_clients": plain} if plain else {})
-        status |= self._health.status() | self.readers_ahead.status()
+        status |= self._health.status() | self.readers_ahead.status() | self.membership.status()
         if self.memory is not None:
             status["memory_full"] = self.memory.refusal()
         return status | {"ready": not reasons_not_ready(status)}

@@ -109,6 +109,11 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
         "error",
         "uninstall it, with kv up --uninstall or kv node uninstall; or run kv cluster admit {} on another host",
     ),
+    "unlocked": (
+        "security",
+        "warning",
+        "run kv cluster invite for each host, and install each agent again; or shut them out: kv cluster lock",
+    ),
     "retired": ("links", "warning", "nothing to do if it was meant to rejoin; otherwise follow the message"),
     "incarnation_closed": ("duplicates", "warning", "nothing to do, unless it happens again: then look for a clone"),
 }

@@ -23,6 +23,7 @@ from kvnode.data.errors import ErrorBook, Severity
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
+from kvnode.node.membership import UNLOCKED
 
 from .clock_watch import CLOCK
 from .memory_watch import LOW_MEMORY
@@ -40,6 +41,7 @@ SHOWN: Final[Mapping[str, Severity]] = {
     LOW_MEMORY: Severity.WARNING,
     REMOVED: Severity.ERROR,
     OUTSIDE_VIEW: Severity.ERROR,
+    UNLOCKED: Severity.WARNING,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0

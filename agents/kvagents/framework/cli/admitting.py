@@ -31,14 +31,23 @@ from kvnode.cli.connecting.members import own_port, way_in
 from kvnode.cli.connecting.session import CommandSession, open_client
 from kvnode.cli.errors import CliError, complain
 from kvnode.cli.trust import agent_keys
-from kvnode.cli.trust.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
+from kvnode.cli.trust.admin import (
+    Admin,
+    administering,
+    can_sign_unattended,
+    held_by,
+    is_admin,
+    is_admin_of,
+    is_unlocked,
+    load_admin,
+)
 from kvnode.client import Client, Unavailable
 from kvnode.client.points import visible
 from kvnode.core.path import Pattern
 from kvnode.model.applied import RECORD
 from kvnode.model.sources import STATUS
 from kvnode.security.rights import READ, WRITE, rights_of
-from kvnode.security.statements import GRANT, SETTING, USER
+from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 
 LOOK_AGAIN_S: Final = 0.2
@@ -155,7 +164,7 @@ async def before_run(console: Console, agent: Candidate, addresses: Sequence[str
                     raise
                 complain(f"warning: {agent.label} keeps the rights that it has: {error}")
         elif user is None:
-            if way in addresses or (trust.value(SETTING, "plain") or {}).get("allowed"):
+            if way in addresses or await is_unlocked(link, trust):
                 return list(addresses)  # it gets in without a key
             await _write_options(client, trust, agent)
             await _get_key(client, trust, agent.newcomer, wait=True)
