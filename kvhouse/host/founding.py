@@ -182,13 +182,26 @@ def read_secrets(folder: FilePath, house: House, *, strict: bool = False) -> dic
     return parts
 
 
+def _make_private(file: FilePath) -> None:
+    """Close a secrets file that all users can read, as editors and git create it. A group's access alone is meant."""
+    mode = stat.S_IMODE(file.stat().st_mode)
+    if not mode & stat.S_IRWXO:
+        return
+    try:
+        file.chmod(mode & stat.S_IRWXU)
+    except OSError:
+        complain(f"warning: others can read {file}; run chmod 600 {file}")
+    else:
+        complain(f"others could read {file}; now only its owner can")
+
+
 def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
     """Copy each agent's secrets to its own folder. Without a secrets file, earlier copies are kept."""
     source, parts = _secrets_file(folder), read_secrets(folder, house)
     if source is None or parts is None:
         return
-    if parts and stat.S_IMODE(source.stat().st_mode) & 0o077:
-        complain(f"warning: others can read {source}; run chmod 600 {source}")
+    if parts:
+        _make_private(source)
     for root in house.hosts[layout.name].agents:
         file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
         is_copy = file.exists() and file.read_bytes().startswith(_COPIED.encode())

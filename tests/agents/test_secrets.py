@@ -93,3 +93,14 @@ async def test_a_certificate_that_cannot_be_loaded_is_not_called_unreachable(tmp
     with pytest.raises(Failed, match="secrets file") as caught:
         await connect(str(tmp_path / name))
     assert caught.value.code != "unreachable"
+
+
+@pytest.mark.parametrize(("mode", "after"), [(0o664, 0o600), (0o640, 0o640)])
+def test_a_house_closes_a_secrets_file_that_everyone_can_read(tmp_path: FilePath, mode: int, after: int):
+    in_a_house(tmp_path, "password: x")
+    (tmp_path / "secrets.yaml").chmod(mode)
+    agents = [Path.parse("agent.knx.house")]
+    house: Any = SimpleNamespace(agents=agents, hosts={"attic": SimpleNamespace(agents=agents)})
+    layout: Any = SimpleNamespace(name="attic", folder_of=lambda *_: tmp_path / "agent")
+    give_secrets(tmp_path, house, layout)
+    assert (tmp_path / "secrets.yaml").stat().st_mode & 0o777 == after
