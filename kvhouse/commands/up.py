@@ -16,7 +16,7 @@ from kvhouse.prompts import warn
 from kvnode.cli.arguments.idle_options import no_effect
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import usage
+from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.data.system.after_loop import AfterLoop
 
 
@@ -91,6 +91,8 @@ async def up(
         raise usage("--compact cannot be combined with --simulate")
     if not install and (user is not None or dry_run or not start):
         raise usage("--user, --system, --no-start and --dry-run need --install")
+    if simulate:
+        _refuse_beside_a_node()
     if user is None:
         user = not install or os.geteuid() != 0
     request = Request(folder, host, invitation, free_ports, compact, simulate, install, user)
@@ -99,3 +101,19 @@ async def up(
     from kvhouse.runtime import running
 
     return AfterLoop(partial(running.install, request, start=start, dry_run=dry_run))
+
+
+def _refuse_beside_a_node() -> None:
+    """Raise CliError if a command that is meant for the simulation could reach another node."""
+    from kvnode.data.system.user_folders import SANDBOX, sandbox
+    from kvnode.service.local_node import other_node
+
+    other = other_node(os.environ)
+    if other is None:
+        return
+    folder = "$PWD/simulation" if sandbox(os.environ) is None else "$(mktemp -d)"
+    step = f"export {SANDBOX}={folder}"
+    if os.environ.get("KV_NODE"):
+        step = f"unset KV_NODE; {step}"
+    danger = f"commands for the simulation could reach the node at {other}"
+    raise CliError(f"{danger}; in each terminal for the simulation, first run: {step}", Exit.REFUSED)

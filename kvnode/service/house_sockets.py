@@ -33,7 +33,15 @@ def house_socket_dirs(environ: Mapping[str, str]) -> list[Path]:
     state = _state_home(environ)
     if state is None:
         return []
-    folders = [state / "kvnode"]
+    return [state / "kvnode", *simulation_socket_dirs(environ)]
+
+
+def simulation_socket_dirs(environ: Mapping[str, str]) -> list[Path]:
+    """Return the folders that may have the socket of a simulation."""
+    state = _state_home(environ)
+    if state is None:
+        return []
+    folders = []
     try:
         links = sorted(state.glob(f"{_LINK_PREFIX}*"))
     except OSError:

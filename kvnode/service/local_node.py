@@ -68,6 +68,8 @@ def local_node(environ: Mapping[str, str]) -> str:
     served = local_sockets(folders)
     if sandbox(environ) is not None:  # the default port may be the real house's
         return _only(served or [folders[0] / "house.sock"])
+    if socket_folder(environ) is None:
+        _refuse_beside_simulation(environ, served)
     if not served and (container := node_socket(environ)):
         return f"unix:{container}"
     usable = [path for path in served if os.access(path, os.W_OK)]
@@ -83,10 +85,43 @@ def local_node(environ: Mapping[str, str]) -> str:
     return _only(own or usable) if usable else DEFAULT_ADDRESS
 
 
+def _refuse_beside_simulation(environ: Mapping[str, str], served: Sequence[Path]) -> None:
+    """Raise ServiceError if a node has started after a simulation. It would get the simulation's commands."""
+    from kvnode.service.house_sockets import simulation_socket_dirs
+
+    simulations = local_sockets(simulation_socket_dirs(environ))
+    if not simulations:
+        return
+    others = [f"unix:{path}" for path in served]
+    if not others and answers(DEFAULT_ADDRESS):
+        others = [DEFAULT_ADDRESS]
+    if others:
+        raise _several([*(f"unix:{path}" for path in simulations), *others])
+
+
+def other_node(environ: Mapping[str, str]) -> str | None:
+    """Return the address of a node that commands could reach in place of a new one, or None if there is none."""
+    from kvnode.service.house_sockets import house_socket_dirs
+
+    named = environ.get("KV_NODE")
+    if named and (not named.startswith("unix:") or is_served(Path(named.removeprefix("unix:")))):
+        return named
+    folders = socket_dirs(environ)
+    if sandbox(environ) is None:  # a session without a runtime folder may have started the house
+        folders += house_socket_dirs({**environ, "XDG_RUNTIME_DIR": ""})
+    if served := local_sockets(folders):
+        return f"unix:{served[0]}"
+    uses_default = not named and sandbox(environ) is None
+    return DEFAULT_ADDRESS if uses_default and answers(DEFAULT_ADDRESS) else None
+
+
+def _several(addresses: Sequence[str]) -> ServiceError:
+    return ServiceError(f"several nodes run here; choose one with --node or KV_NODE: {', '.join(addresses)}", USAGE)
+
+
 def _only(sockets: Sequence[Path]) -> str:
     if len(sockets) > 1:
-        names = ", ".join(f"unix:{path}" for path in sockets)
-        raise ServiceError(f"several nodes run here; choose one with --node or KV_NODE: {names}", USAGE)
+        raise _several([f"unix:{path}" for path in sockets])
     return f"unix:{sockets[0]}"
 
 

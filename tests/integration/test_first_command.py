@@ -106,3 +106,7 @@ def test_a_silent_agent_is_reported_by_each_command_and_nothing_is_written(kv, p
     with connect(plain.address) as client:
         assert client.command("home.relay", True, timeout=60).outcome is Outcome.DONE
     wait_for(site.relay_is_on, "the relay")
+
+
+def test_a_simulator_that_calls_a_node_does_not_choose_a_real_house_by_itself(kv, attic):
+    assert "name its target with --node" in kv("agent simulate ems home", expect=2)

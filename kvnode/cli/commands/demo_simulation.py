@@ -15,6 +15,8 @@ from typing import Final
 
 import anyio
 
+from kvnode.data.system.user_folders import SANDBOX
+
 from .demo_parts import Child, DemoError, running
 from .demo_stage import Stage
 
@@ -35,8 +37,7 @@ async def simulate(stage: Stage, file: Path) -> None:
     folder = anyio.Path(stage.folder, "house")
     await folder.mkdir()
     await (folder / "house.yaml").write_text(house, encoding="utf-8")
-    # With a state folder of its own, other commands do not take the demo for the user's house.
-    command = ["env", f"XDG_STATE_HOME={stage.folder}", *KV, "up", "house", "--simulate"]
+    command = ["env", f"{SANDBOX}={stage.folder}", *KV, "up", "house", "--simulate"]
     up = await stage.stack.enter_async_context(running(Child("up", command, stage.folder)))
     ready = _READY.fullmatch(await up.start(first_line=True))
     if ready is None:
@@ -45,10 +46,17 @@ async def simulate(stage: Stage, file: Path) -> None:
 
     stage.step("Use it.")
     for line in _COMMAND.findall(text):
-        stage.done(f"$ {line}")
+        stage.done(f"$ {_with_node(line, ready['node'])}")
         stage.place = f"step 3, {line}"
         await _run(stage, line, ready["node"])
     stage.hints += [ready["url"], f"kv watch home --node {ready['node']}"]
+
+
+def _with_node(line: str, node: str) -> str:
+    """Add the demo's node to a command, so that a copy of it cannot reach the real house."""
+    if line.endswith(" &"):
+        return f"{line.removesuffix(' &')} --node {node} &"
+    return f"kv --node {node} {line.removeprefix('kv ')}"
 
 
 async def _run(stage: Stage, line: str, node: str) -> None:

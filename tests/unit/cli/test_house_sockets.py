@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from kvnode.cli.connecting import address
+from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.main import main
 from kvnode.service import local_node
 from kvnode.service.house_sockets import simulation_link
 from kvnode.testing.processes import free_port
@@ -48,3 +50,28 @@ def test_a_simulation_starts_without_a_usable_home(home: Path) -> None:
     environ = {"HOME": str(home)}
     with simulation_link(home / "scratch", environ):
         assert address.node_address(None, environ) == local_node.DEFAULT_ADDRESS
+
+
+def test_a_house_that_starts_after_a_simulation_gets_none_of_its_commands(home: Path, monkeypatch) -> None:
+    environ = {"HOME": str(home)}
+    with house_in(home / "scratch"), simulation_link(home / "scratch", environ):
+        with socket.create_server(("127.0.0.1", 0)) as node:
+            monkeypatch.setattr(local_node, "DEFAULT_ADDRESS", f"127.0.0.1:{node.getsockname()[1]}")
+            with pytest.raises(CliError, match="several nodes"):
+                address.node_address(None, environ)
+        monkeypatch.setattr(local_node, "SERVICE_DIR", str(home / "run/kvnode"))
+        with house_in(home / "run"), pytest.raises(CliError, match="several nodes"):
+            address.node_address(None, environ)
+
+
+@pytest.mark.parametrize("place", ["run", "service", ".local/state"])
+def test_beside_a_house_a_simulation_needs_a_sandbox(home: Path, place: str, monkeypatch, capsys) -> None:
+    monkeypatch.setattr(local_node, "SERVICE_DIR", str(home / "service/kvnode"))
+    environ = {"HOME": str(home), "XDG_RUNTIME_DIR": str(home / "run"), "XDG_STATE_HOME": str(home / ".local/state")}
+    for name, value in environ.items():
+        monkeypatch.setenv(name, value)
+    assert local_node.other_node(environ) is None
+    with house_in(home / place):
+        assert main(["up", str(home), "--simulate"]) == Exit.REFUSED
+        assert "export KV_SANDBOX=" in capsys.readouterr().err
+        assert local_node.other_node(environ | {"KV_SANDBOX": str(home / "simulation")}) is None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import runpy
 import sys
 from functools import partial
@@ -10,12 +11,15 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import command, load_kind
+from kvagents.framework.cli.console import Console, command, console_of, load_kind
 from kvagents.framework.running import registry
 from kvnode.data.system.after_loop import AfterLoop
+from kvnode.data.system.user_folders import sandbox
 
 _SHARED: Final = {"ems": "kvagents.energy.simulated"}
 """Simulators that serve several kinds, and so do not lie beside one agent."""
+_DIALLING: Final = {"ems": "--node", "heat": "--node", "ocpp": "--port"}
+"""The simulators that call a node or an agent, each with the option that names it. The others only listen."""
 
 
 def simulator_of(kind: str) -> str | None:
@@ -36,7 +40,19 @@ async def _simulate(ctx: click.Context, kind: str, arguments: tuple[str, ...]) -
         kinds = ", ".join(filter(simulator_of, registry.known()))
         raise click.UsageError(f"there is no simulator for {kind!r}; choose one of {kinds}, or use kv up --simulate")
     load_kind(kind)  # explains a missing library
+    option = _DIALLING.get(kind)
+    is_aimed = any(word.partition("=")[0] in (option, "--help", "-h") for word in arguments)
+    if option is not None and not is_aimed and sandbox(os.environ) is None:
+        await _refuse_beside_a_house(console_of(ctx), option)
     return AfterLoop(partial(_run, module, [f"kv agent simulate {kind}", *arguments]))
+
+
+async def _refuse_beside_a_house(console: Console, option: str) -> None:
+    """Raise UsageError if the default node is secured, as every house is and no simulation."""
+    from kvagents.framework.cli.systemd import is_secured
+
+    if await is_secured(console):
+        raise click.UsageError(f"the simulator's readings would reach the real house; name its target with {option}")
 
 
 def _run(module: str, argv: list[str]) -> int:
