@@ -171,7 +171,7 @@ def _about_hosts(before: House, after: House, tree: Tree, found: Survey) -> dict
     options = tree.record.value.get("options")
     if tree.placement != roster.placement(before) or options != agreeing.options_by_host(before):
         return {}
-    running = [root for root in roster.loose_agents(found, tree, before.agents) if not roster.is_tied(found, root)]
+    running = [root for root in roster.loose_agents(found, tree, before.agents) if not found.is_tied(root)]
     if any(root not in running for root in found.kinds.keys() - before.agents.keys()):
         return {}
     return {"hosts": roster.placement(after), "options": agreeing.options_by_host(after)}

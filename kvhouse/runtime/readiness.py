@@ -16,16 +16,16 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.running.declarations import PendingPoints
 from kvhouse.host.hosts import root_of
 from kvhouse.host.lineup import Lineup
 from kvnode.cli.errors import complain
-from kvnode.client import Change, Client, Del, KvError, Put, Reading, connect
+from kvnode.client import Client, Del, KvError, Put, Reading, connect
 from kvnode.client.house import how_to_apply_files, how_to_update_files
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorBook, ErrorRecord
-from kvnode.data.subtrees import SOURCES
 from kvnode.model.applied import RECORD
 from kvnode.model.hosts import CLAIMS
 from kvnode.model.own_files import OwnFiles
@@ -43,17 +43,20 @@ OTHERS_S: Final = 20.0
 """The time that ``kv apply`` waits for the other hosts."""
 
 
-async def wait_for_points(socket: str, points: Mapping[str, Collection[Path]], pids: Mapping[str, int | None]) -> None:
+async def wait_for_points(
+    socket: str, points: Mapping[str, Mapping[Path, Source]], pids: Mapping[str, int | None]
+) -> None:
     """Return once the points of each agent are declared, or after PATIENCE_S with a warning.
 
     An agent in `pids` is awaited only while that process lives.
     """
-    pending = {agent: {SOURCES / path for path in own} for agent, own in points.items()}
+    pending = PendingPoints({path: source for own in points.values() for path, source in own.items()})
     late: list[str] = []
 
     async def watch_processes() -> None:
         while True:
-            late[:] = [agent for agent, own in pending.items() if own and (agent not in pids or _lives(pids[agent]))]
+            awaited = {source.agent for source in pending.points.values()}
+            late[:] = [agent for agent in sorted(awaited) if agent not in pids or _lives(pids[agent])]
             if not late:
                 tasks.cancel_scope.cancel()
             await anyio.sleep(POLL_S)
@@ -62,10 +65,8 @@ async def wait_for_points(socket: str, points: Mapping[str, Collection[Path]], p
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(watch_processes)
             try:
-                async with connect(f"unix:{socket}", patient=True) as client, client.watch(SOURCES) as items:
-                    async for item in items:
-                        if isinstance(item, Change) and (source := Source.from_value(item.value)) is not None:
-                            pending.get(source.agent, set()).discard(item.path)
+                async with connect(f"unix:{socket}", patient=True) as client:
+                    await pending.wait(client)
             except* KvError:
                 pass  # the node's own messages say why
             tasks.cancel_scope.cancel()

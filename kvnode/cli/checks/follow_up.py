@@ -23,14 +23,15 @@ async def follow_up(console: Console, *, may_admit: bool) -> None:
     try:
         async with console.session() as link:
             with link.limit():
-                if await visible(link.client, RECORD) is not None:
-                    return  # a house starts and admits its agents itself
+                is_house = await visible(link.client, RECORD) is not None
                 trust = await link.client.trust.get()
-                if trust is None and not Installation.of_this_host().nodes and not await link.client.children(STATUS):
+                is_bare = trust is None and not Installation.of_this_host().nodes
+                if is_bare and not await link.client.children(STATUS):
                     return  # no rights can be missing, and no agent has been started by hand
             for entry in installed(COMMANDS):
                 if entry.name == "agent":
                     see_to_agents = import_module("..missing_step", entry.module).see_to_agents
-                    await see_to_agents(link, trust, frozenset(console.configured), may_admit=may_admit)
+                    written = frozenset(console.configured)
+                    await see_to_agents(link, trust, written, may_admit=may_admit, is_house=is_house)
     except* (KvError, CliError, OSError) as errors:
         complain(f"warning: cannot tell whether the agent can use its new entries: {unwrap(errors)}")

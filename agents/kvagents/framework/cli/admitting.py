@@ -9,7 +9,6 @@ from __future__ import annotations
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path as FilePath
 from typing import Any, Final, NamedTuple
@@ -277,9 +276,10 @@ async def _get_key(client: Client, trust: TrustSet, agent: Newcomer, *, wait: bo
     complain(f"waiting; {ASK}{agent.admit_command}")
     known = b""
     while not agent_keys.take_if_admitted(agent.folder, trust):
-        await anyio.sleep(LOOK_AGAIN_S)  # a node that is unavailable fails at once
-        with suppress(Unavailable):
+        try:
             known = await client.trust.update(trust.take, known, wait=True)
+        except Unavailable:
+            await anyio.sleep(LOOK_AGAIN_S)
     return True
 
 

@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from kvagents.framework.cli.admitting import ASK, Candidate, held_rules, is_managed, renew_rights, users_of
 from kvagents.framework.cli.configured_rights import configured_rights
-from kvagents.framework.cli.declared_outputs import is_running, wait_for_outputs
+from kvagents.framework.cli.declared_outputs import is_running, wait_for_outputs, wait_in_house
 from kvagents.framework.planning.use import Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.rights import mode_of, origin_among, rights_from, sample_of
@@ -24,11 +24,11 @@ from kvnode.service.installation import Installation, how_to_run
 
 
 async def see_to_agents(
-    link: CommandSession, trust: TrustSet | None, written: Collection[Path], *, may_admit: bool
+    link: CommandSession, trust: TrustSet | None, written: Collection[Path], *, may_admit: bool, is_house: bool
 ) -> None:
     """Check that the agents of the `written` entries run, have the rights, and take commands.
 
-    With `may_admit`, sign missing rights.
+    With `may_admit`, sign missing rights. A house does that itself.
     """
     user = link.client.user
     if trust is not None and user is not None and not rights_of(trust, user).operator:
@@ -38,6 +38,9 @@ async def see_to_agents(
             agent = Candidate(registry.load(kind), name)
         except registry.RegistryError:
             continue  # it runs on a machine that has its libraries
+        if is_house:
+            await wait_in_house(link, agent, written)
+            continue
         if trust is not None and users_of(trust, agent):
             await _see_to_rights(link, trust, agent, written, may_admit=may_admit)
         if await is_running(link, agent):

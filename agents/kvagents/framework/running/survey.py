@@ -69,6 +69,10 @@ class Survey:
         kind = self.kinds[root]
         return {kind.tie, *map(kind.tie_of, self.plans[root].plan.bindings.values())}
 
+    def is_tied(self, root: Path) -> bool:
+        """Return True if an agent opens a host's devices or runs programs. Only that host's files can allow this."""
+        return self.kinds[root].tie is Tie.HOST or any(bus[0] == "device" for bus in self.plans[root].buses)
+
     def role_of(self, entry: Path) -> Role | None:
         """Return the role of the agent that an entry belongs to."""
         kind = self.kinds.get(Path(entry[:3]))

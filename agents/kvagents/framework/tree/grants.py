@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from kvnode.security.rights import Rights
 
 CHECK_S: Final = 5.0
+RETRY_S: Final = 1.0
 MAX_PATTERNS: Final = 3
 """More patterns than this are replaced by their common parent."""
 
@@ -117,8 +118,11 @@ class Grants:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._check_often)
             while True:
-                await anyio.sleep(CHECK_S)
+                known = self._hash
+                retry_at = anyio.current_time() + (RETRY_S if self._kv.user else CHECK_S)
                 await self.load(wait=True)
+                if self._hash == known:  # without a node or a login, that has returned at once
+                    await anyio.sleep_until(retry_at)
 
     async def _check_often(self) -> None:
         await anyio.sleep(CHECK_S)

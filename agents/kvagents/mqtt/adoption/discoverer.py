@@ -97,13 +97,15 @@ class _Discoverer:
         self._is_complete: Final = anyio.Event()
         self._has_changed = anyio.Event()
         self._has_reactions = anyio.Event()
+        self._is_urgent = False
+        """True if a request or new rights have come since the last review began."""
 
     async def run(self) -> None:
         """Raises :class:`Failed`."""
         tops = [self._spec.root, self._listed_at, LOGIN_POLICIES, *self._places]
         patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS, *gateways.PATTERNS]
         kv = self._link.kv
-        unsubscribe = self._link.on_rights(lambda: self._has_changed.set())
+        unsubscribe = self._link.on_rights(self._hurry)
         try:
             with self._shared.events.tapped(self.hear):
                 async with kv.follow(patterns) as stream, anyio.create_task_group() as tasks:
@@ -119,6 +121,10 @@ class _Discoverer:
             unsubscribe()
             self._shared.announced.update({})
 
+    def _hurry(self) -> None:
+        self._is_urgent = True
+        self._has_changed.set()
+
     def hear(self, item: object) -> None:
         if isinstance(item, Uptodate):
             self._is_complete.set()
@@ -132,6 +138,7 @@ class _Discoverer:
             _put(self._known, item.path, item.value)
             _put(self._dots, item.path, item.dots or ABSENT)
             self._shared.announced.vacated.difference_update(_points_in([item.value]))
+            self._is_urgent |= isinstance(item.value, dict) and "adopt_device" in item.value
             self._has_changed.set()
         elif isinstance(item, (Change, EventItem)) and (topic := topic_of(item.path)):
             payload = message_of(item.value)
@@ -192,9 +199,11 @@ class _Discoverer:
         await self._is_complete.wait()
         while True:
             self._has_changed = anyio.Event()
+            self._is_urgent = False
             await self._review()
             await self._has_changed.wait()
-            await anyio.sleep(ANNOUNCING_S)
+            if self._changed or not self._is_urgent:
+                await anyio.sleep(ANNOUNCING_S)
             if not self._changed <= self._messages.keys():
                 await anyio.sleep(RETURN_S)
 

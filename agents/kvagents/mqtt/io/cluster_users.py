@@ -45,7 +45,7 @@ from .server import LoginRefused, Server
 log: Final = logging.getLogger(__name__)
 
 POLL_S: Final = 1.0
-"""The least interval between checks of the trust set, and so the longest that a removed login stays connected."""
+"""The least interval between requests for the trust set that bring nothing new."""
 FIRST_ANSWER_S: Final = 5.0
 """How long a client waits for a broker that has not reached its node yet."""
 CATCH_UP_S: Final = 2.0
@@ -94,8 +94,12 @@ class ClusterUsers:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._catch_up_on_demand, kv)
             while True:
-                await self._update(kv, wait=self._answered.is_set())
-                await anyio.sleep(POLL_S)
+                known = self._hash
+                was_answered = self._answered.is_set()
+                retry_at = anyio.current_time() + POLL_S
+                await self._update(kv, wait=was_answered)
+                if self._hash == known and self._answered.is_set() == was_answered:  # a failure returns at once
+                    await anyio.sleep_until(retry_at)
 
     async def _catch_up_on_demand(self, kv: Client) -> None:
         while True:

@@ -257,6 +257,7 @@ export const GERMAN = {
   "The house now knows when {name} is at home.": "Das Haus weiß jetzt, wann {name} zu Hause ist.",
   "{name} answered: {action}": "{name} hat geantwortet: {action}",
   "Keep this": "Behalten", "Write another value": "Anderen Wert schreiben", "shown until you decide": "gilt bis zur Entscheidung",
+  "{name} takes no commands yet. Check that it is on, and that its agent runs.": "{name} nimmt noch keine Befehle an. Bitte prüfen, ob das Gerät eingeschaltet ist und sein Agent läuft.",
   "New devices": "Neue Geräte", "Adopt": "Übernehmen", "Adopt {name}": "{name} übernehmen", "Adopted {name}.": "{name} wurde übernommen.",
   "Devices that announce themselves appear here.": "Geräte, die sich melden, erscheinen hier.",
   "Batteries and silent devices": "Batterien und stumme Geräte", "No device is silent, and none reports a battery.": "Kein Gerät ist stumm, und keines meldet eine Batterie.",

@@ -1,5 +1,6 @@
 // Setting up: gateways, devices to adopt, devices that need attention, helpers, messages, and people.
 
+import { appears } from "../adopting.js";
 import { Zigbee, boardKeys, isBridge, listAnnounced } from "../connecting.js";
 import { House, roomsOf } from "../devices.js";
 import { recentChanges } from "../edits.js";
@@ -59,7 +60,10 @@ export default function setup(kv) {
     const place = `@.about.${dest}`;
     const about = { ...(await entryAt(place))?.value, ...given };
     const writes = [{ path: found.adopt.path, value: { ...found.adopt.value, dest }, expect: removed?.dots ?? [] }, { path: place, value: about }];
-    if (await parts.attempt(() => api.batch(writes))) parts.say(t("Adopted {name}.", { name: about.name ?? found.name }));
+    if (!(await parts.attempt(() => api.batch(writes)))) return;
+    const name = about.name ?? found.name;
+    if (await appears(found.adopt.path, dest)) parts.say(t("Adopted {name}.", { name }));
+    else parts.say(t("{name} takes no commands yet. Check that it is on, and that its agent runs.", { name }));
   }
 
   const announced = () => [...(discovered?.rows.values() ?? [])].map((row) => row.value);
