@@ -29,3 +29,4 @@ schema:
     - username: str
       password: password
       password_pre_hashed: bool?
+      kv: bool?

@@ -33,6 +33,8 @@ PRE_HASHED: Final = "PBKDF2$sha512$"
 """The start of a hash from the Mosquitto app's ``pw``. The rest is as in a password file."""
 REPLACED: Final = "replaced-mosquitto"
 """This file exists while the newer retained messages are ours."""
+OWN_TOPICS: Final = b"own topics"
+"""The content of that file if Mosquitto's clients have never had ``kv/``. Release 1.0.0 left it empty."""
 
 
 def write_logins(folder: Path, logins: Sequence[Mapping[str, Any]]) -> dict[str, str]:
@@ -62,6 +64,16 @@ def _hash_of(login: Mapping[str, Any]) -> Hash:
         return Hash.parse(password.replace(PRE_HASHED, "$7$", 1))
     except ValueError as error:
         sys.exit(f"kvnode: cannot add the MQTT login {name!r}: {error}")
+
+
+def kv_logins(folder: Path, logins: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return the broker's options that keep ``kv/`` for some logins, after a move or once a login has ``kv``."""
+    mark = folder / REPLACED
+    has_moved = mark.exists() and mark.read_bytes() == OWN_TOPICS
+    if not has_moved and not any("kv" in login for login in logins):
+        return []
+    granted = [login["username"] for login in logins if login.get("kv")]
+    return [f"--kv-login={name}" for name in ("homeassistant", *granted)]
 
 
 def _ask(supervisor: str, token: str, method: str, path: str, body: str | None = None) -> bytes:
@@ -100,7 +112,7 @@ def hand_over(folder: Path, direction: str | None, service: Mapping[str, Any] | 
     if subprocess.run(command, input=json.dumps(service), text=True, check=False).returncode:
         sys.exit("kvnode: could not copy the retained messages. Start this app again to repeat that.")
     if direction == "replace":
-        write_private(mark, b"")
+        write_private(mark, OWN_TOPICS)
     else:
         mark.unlink()
 
@@ -146,7 +158,7 @@ def serve(state: State, options: Mapping[str, Any], token: str | None) -> None:
         if direction == "restore":
             print("kvnode: the option Mosquitto is set to restore, so this app stops", flush=True)
             return
-        files = (f"--users={folder}/users", f"--data={folder / BROKER}")
+        files = (f"--users={folder}/users", f"--data={folder / BROKER}", *kv_logins(folder, options["logins"]))
         broker = start("broker", 1, "mqtt", "serve", node, f"--listen=0.0.0.0:{MQTT_PORT}", *files)
         start("web", 1, "web", node)
         start("hass/house", 2, "agent", "run", "hass", "house", node, f"--data={folder}/hass")

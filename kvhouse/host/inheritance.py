@@ -34,6 +34,7 @@ TLS_LISTENERS: Final = ("tls-listen", "tls-websocket")
 TLS_FILES: Final = ("certfile", "keyfile", "cafile")
 LOGIN_FILES: Final = ("users", "acl")
 WITHOUT_PASSWORD: Final = ("insecure", "allow-anonymous")
+GRANTED_LOGINS: Final = "kv-login"
 INHERITED: Final = "inherited"
 """The key in the record of an apply that has the :class:`Inheritance` of each host."""
 
@@ -103,11 +104,11 @@ def _inheritance(name: str, brokers: Mapping[str, BrokerOptions], *, has_address
         options |= _first(others, TLS_FILES)[1]
     source = ""
     if own.keys().isdisjoint(("users", "insecure", "cluster-users")):
-        source, logins = _first(others, (*LOGIN_FILES, *WITHOUT_PASSWORD))
+        source, logins = _first(others, (*LOGIN_FILES, *WITHOUT_PASSWORD, GRANTED_LOGINS))
         if logins and own.keys().isdisjoint(LISTENERS) and _is_on_all_networks(others[source], has_address=has_address):
             options |= logins
         elif not logins.get("insecure") or "users" in logins:
-            options |= {key: logins[key] for key in LOGIN_FILES if key in logins}
+            options |= {key: logins[key] for key in (*LOGIN_FILES, GRANTED_LOGINS) if key in logins}
     options = {key: value for key, value in options.items() if key not in own}
     return Inheritance(options, "" if options.keys().isdisjoint(LOGIN_FILES) else source)
 

@@ -54,7 +54,7 @@ UNRUN: Final = {
         " kvnode-house": IMAGE,
     },
     "how-to/replace-mosquitto": {
-        "kv hass setup --from /etc/mosquitto/mosquitto.conf": MOVE,
+        "kv hass setup --from /etc/mosquitto/mosquitto.conf --login hass": MOVE,
         "kv hass setup --undo": MOVE,
     },
     "how-to/three-hosts": {"apt install ./kvnode_*.deb": PACKAGES},

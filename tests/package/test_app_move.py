@@ -112,7 +112,8 @@ class Apps:
         self.services("DELETE")
 
     def start_ours(self, mosquitto: str) -> None:
-        options = {"name": "homeassistant", "peers": [], "logins": list(map(login, PASSWORDS)), "mosquitto": mosquitto}
+        logins = [login(name) | {"kv": name == "hass"} for name in PASSWORDS]
+        options = {"name": "homeassistant", "peers": [], "logins": logins, "mosquitto": mosquitto}
         (self._folder / "local-kvnode/options.json").write_text(json.dumps(options))
         self._run("local-kvnode", APP, "--publish=1883:1883", "--env=SUPERVISOR_TOKEN=token", "app")
 

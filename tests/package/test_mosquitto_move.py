@@ -21,6 +21,7 @@ from tests.package.test_house_with_hass import RELEASE, on_another_machine
 pytestmark = PROOF
 
 MOVE, BACK = (line for line in commands_of("how-to/replace-mosquitto") if line.startswith("kv hass"))
+USUAL_MOVE = MOVE.partition(" --login")[0]
 CONF = "listener 1883\npassword_file /etc/mosquitto/passwd\nacl_file /etc/mosquitto/acl\n"
 ACL = "user hass\ntopic #\nuser lamp\ntopic lamp/#\ntopic homeassistant/#\nuser cellar\ntopic #\n"
 GATEWAY = """
@@ -72,7 +73,7 @@ def state(host: Host, unit: str) -> str:
 
 
 def test_home_assistant_keeps_its_entities_on_the_way_there_and_back(attic: Host, home: Household) -> None:
-    with pytest.raises(BuildError, match=f"mosquitto uses port 1883.*{MOVE}"):
+    with pytest.raises(BuildError, match=f"mosquitto uses port 1883.*{USUAL_MOVE}"):
         attic("kv hass setup")
     assert attic("ls /etc/systemd/system | grep kv || true") == ""
 

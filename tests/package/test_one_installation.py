@@ -142,6 +142,7 @@ def move(walk: Walk) -> None:
     walk.type("attic", "kv init house")
     walk.type("attic", "sudo kv up house --install", fails=True)
     walk.follow("attic", r"sudo kv hass setup --from [\w/.]+")
+    walk.type("attic", "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf --login hass")
     walk.check()
 
 
@@ -249,6 +250,6 @@ def test_the_house_comes_first(walk: Walk) -> None:
     walk.shell("attic", """sed -i 's/# broker:.*/broker: {listen: "127.0.0.1:1884"}/' house/house.yaml""")
     walk.type("attic", "sudo kv up house --install")
     for _ in range(2):
-        walk.type("attic", "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf")
+        walk.type("attic", "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf --login hass")
         walk.check()
     assert "Lamp" in walk.type("attic", "sudo kv mqtt discovered")

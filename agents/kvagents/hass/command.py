@@ -71,6 +71,11 @@ hass: Final = AgentGroup(
                     metavar="FILE",
                     help="Replace this host's mosquitto, whose configuration is FILE. Its clients keep their settings.",
                 ),
+                click.Option(
+                    ["--login"],
+                    metavar="NAME",
+                    help="With --from: Home Assistant's login, which alone gets kv/ (default: homeassistant).",
+                ),
                 click.Option(["--undo"], is_flag=True, help="Bring the replaced mosquitto back."),
                 DRY_RUN,
             ),

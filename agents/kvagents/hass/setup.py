@@ -18,7 +18,7 @@ import asyncclick as click
 
 from kvagents.framework import values_below
 from kvagents.framework.cli.broker_logins import login_policies
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, only_with
 from kvagents.framework.cli.systemd import folder_of, is_secured
 from kvagents.hass import takeover
 from kvagents.hass.setup_step import STEP_TIMEOUT_S, SetupStep, refuse_unadmitted
@@ -88,6 +88,9 @@ async def _set_up_house(console: Console, agent: str, *, new_password: bool, dry
         has_agent = bool(await values_below(client, root))
         record, brokers = await visible(client, RECORD), await values_below(client, BROKERS)
     options = (record.value if record else {}).get("options", {}).get(host, {})
+    if policy.withholds_values(USER) and (USER in policy.names or not policy.cluster_users):
+        how = f"set {USER} in its file of users with kv mqtt user add, and give the broker kv-login: {USER}"
+        raise click.ClickException(f"this house's broker has mosquitto's logins; {how}")
     if USER in policy.names or (policy.names and not policy.cluster_users):
         raise click.ClickException(f"this house's broker has a file of users; set {USER} in it with kv mqtt user add")
     is_new = trust is not None and trust.value("user", USER) is None
@@ -112,7 +115,9 @@ async def _set_up_house(console: Console, agent: str, *, new_password: bool, dry
         click.echo(f"only this machine reaches the broker; for another one, write {line} and run kv apply", err=True)
 
 
-async def _replace_mosquitto(console: Console, agent: str, conf: str, *, is_house: bool, dry_run: bool) -> None:
+async def _replace_mosquitto(
+    console: Console, agent: str, conf: str, *, login: str, is_house: bool, dry_run: bool
+) -> None:
     """Set up all but the broker as usual, and give the broker mosquitto's place."""
     first = []
     if is_house:
@@ -126,7 +131,7 @@ async def _replace_mosquitto(console: Console, agent: str, conf: str, *, is_hous
         if not await _has_node(console, places):
             first.append(SetupStep(("node", "install", "--name", platform.node().partition(".")[0], "--system")))
         first.append(SetupStep(("agent", "install", "hass", agent, "--system")))
-    takeover.replace(console, conf, first, is_house=is_house, dry_run=dry_run)
+    takeover.replace(console, conf, first, login=login, is_house=is_house, dry_run=dry_run)
 
 
 async def setup(
@@ -138,8 +143,10 @@ async def setup(
     dry_run: bool,
     conf: str | None = None,
     undo: bool = False,
+    login: str | None = None,
 ) -> None:
     """Run ``kv hass setup``."""
+    only_with("--from", "--login")
     is_usual = start and not user and not new_password
     if (conf or undo) and not is_usual:
         raise click.UsageError("--from and --undo cannot be combined with --user, --no-start or --new-password")
@@ -149,7 +156,7 @@ async def setup(
     if undo:
         takeover.undo(console, conf or mosquitto.CONF, is_house=is_house, dry_run=dry_run)
     elif conf:
-        await _replace_mosquitto(console, agent, conf, is_house=is_house, dry_run=dry_run)
+        await _replace_mosquitto(console, agent, conf, login=login or USER, is_house=is_house, dry_run=dry_run)
     elif is_house:
         await _set_up_house(console, agent, new_password=new_password, dry_run=dry_run)
     else:
@@ -166,6 +173,7 @@ async def _set_up_host(
     if mosquitto.is_replaced() and not places.user:  # a new broker would lock its clients out
         how = f"kv mqtt user add NAME --users {users}"
         text = f"the broker has replaced mosquitto, and has its logins; to set one: {how}"
+        text += f"\nto grant kv/ to one: sudo kv hass setup --from {mosquitto.CONF} --login NAME"
         if new_password:
             raise click.ClickException(text)
         console.answer({"notes": [text]}, text)

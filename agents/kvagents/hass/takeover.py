@@ -1,6 +1,7 @@
 """The part of ``kv hass setup`` that replaces this host's mosquitto, and brings it back.
 
-The broker gets mosquitto's ports and logins, so Home Assistant and the devices keep their settings.
+The broker gets mosquitto's ports and logins, so Home Assistant and the devices keep their settings. They keep
+their topics too, and only one login gains those below ``kv/``.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from kvnode.service.install import Places
 from kvnode.service.installation import Installation
 
 _BROKER_UNIT: Final = "kvagent-mqtt.service"
+_NOT_NOTES: Final = ("broker", "house", "acl", "rights", "no grant", "password")
 _UNINSTALL: Final = SetupStep(("mqtt", "uninstall", "--system"))
 
 
@@ -49,11 +51,13 @@ def refuse_beside_mosquitto(port: int) -> None:
     raise click.ClickException(f"mosquitto uses port {port}; to replace it, and keep its logins and messages: {how}")
 
 
-def replace(console: Console, conf: str, first: Sequence[SetupStep], *, is_house: bool, dry_run: bool) -> None:
+def replace(
+    console: Console, conf: str, first: Sequence[SetupStep], *, login: str, is_house: bool, dry_run: bool
+) -> None:
     """Run the steps in `first`, and then replace mosquitto. A house's broker gets its options in the files."""
     node = console.node if is_house else None
-    take_over = _import(conf, "--replace")
-    planned = _rows(_import(conf, "--replace", "--dry-run"), node)
+    take_over = _import(conf, "--replace", "--kv-login", login)
+    planned = _rows(SetupStep((*take_over.words, "--dry-run")), node)
     install = SetupStep(shlex.split(_text(planned, "broker"))[1:])
     folder = _folder_without_edits(node) if is_house else None
     if folder is not None:
@@ -72,9 +76,22 @@ def replace(console: Console, conf: str, first: Sequence[SetupStep], *, is_house
         except click.ClickException as error:
             _bring_back(conf, node, is_house=is_house)
             raise click.ClickException(f"{error.message}; mosquitto runs again") from None
-    notes = [_note(row) for row in rows if row["what"] not in ("broker", "house", "acl", "rights", "no grant")]
+    notes = [_note(row) for row in rows if row["what"] not in _NOT_NOTES]
     last = line if is_by_hand else "Home Assistant and the devices reconnect by themselves, with the same settings."
-    console.answer({"replaced": conf, "notes": notes, "house": _text(planned, "house")}, "\n".join([*notes, last]))
+    password = next((row["text"] for row in rows if row["what"] == "password"), None)
+    fields = {"replaced": conf, "notes": notes, "house": _text(planned, "house")}
+    text = "\n".join([*notes, last, _about_login(login, password)])
+    console.answer(fields | {"username": login, "password": password}, text)
+
+
+def _about_login(login: str, password: str | None) -> str:
+    """Say what Home Assistant needs for kvnode's own values."""
+    if password is None:
+        return f"Only the login {login} gets kvnode's own values. If Home Assistant has another, repeat with --login."
+    return (
+        "Only this new login gets kvnode's own values. In Home Assistant's MQTT integration, choose Reconfigure:\n\n"
+        f"  Username  {login}\n  Password  {password}"
+    )
 
 
 def _folder_without_edits(node: str | None) -> str | None:

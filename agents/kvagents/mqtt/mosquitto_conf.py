@@ -13,6 +13,7 @@ from kvagents.mqtt.mosquitto_plugins import Plugins
 from kvagents.mqtt.mosquitto_values import value_of
 from kvagents.mqtt.ports import PORT
 from kvnode.data.text.encodings import NotText, decode_text
+from kvnode.model.login_policy import NO_LOGIN
 
 NOT_NEEDED: Final = frozenset(
     {
@@ -194,6 +195,7 @@ def _take_listeners(found: Imported, listeners: list[Listener]) -> None:
         found.not_taken.append((0, "allow_anonymous", "on loopback, only a secured cluster needs --insecure for it"))
     elif shared.allow_anonymous:
         found.serve.append("--insecure")
+    found.serve += ["--kv-login", NO_LOGIN]
 
 
 def _of_bridge(bridge: dict[str, Any], found: Imported, key: str, value: str) -> bool:

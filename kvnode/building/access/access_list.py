@@ -185,14 +185,19 @@ def _broker_logins(entries: Mapping[Path, Any], days: Mapping[Path, str]) -> Ite
         if path[:-1] != LOGIN_POLICIES:
             continue
         policy = LoginPolicy.from_value(value)
-        topics = f"{'all topics' if policy.acl is None else 'the topics of its ACL'} on {path[-1]}"
         for name in policy.names:
-            allowed.setdefault(name, []).append(topics)
+            allowed.setdefault(name, []).append(f"{_topics_of(name, policy)} on {path[-1]}")
         if policy.anonymous or policy.any_name:
+            topics = f"{_topics_of('', policy)} on {path[-1]}"
             yield OtherWay(Kind.MQTT, "without a password", topics, "let that broker ask for passwords")
     for name, places in allowed.items():
         remedy = shlex.join(["kv", "mqtt", "user", "remove", name])
         yield OtherWay(Kind.MQTT, name, ", ".join(places), remedy, used=days.get(place_of(name, None)))
+
+
+def _topics_of(login: str, policy: LoginPolicy) -> str:
+    topics = "all topics" if policy.acl is None else "the topics of its ACL"
+    return f"{topics} except kv/" if policy.withholds_values(login) else topics
 
 
 def _pairings(entries: Mapping[Path, Any]) -> Iterator[OtherWay]:

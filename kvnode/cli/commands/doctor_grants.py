@@ -9,9 +9,12 @@ from typing import TYPE_CHECKING
 
 from kvnode.cli.trust.access import read_losses
 from kvnode.client import Refused
+from kvnode.client.points import visible
 from kvnode.data.text.wildcards import star_advice
+from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 from kvnode.security.rights import rules_in
 from kvnode.security.statements import GRANT
+from kvnode.service import mosquitto
 
 if TYPE_CHECKING:
     from kvnode.client import Client
@@ -20,6 +23,10 @@ if TYPE_CHECKING:
 
 async def grant_findings(client: Client) -> AsyncIterator[tuple[str, str, str, str]]:
     """Yield a finding for each control that someone cannot use, and each grant with a ``*``."""
+    with suppress(Refused):
+        if mosquitto.is_replaced() and await _has_no_kv_logins(client):
+            way = f"run {mosquitto.HOW_TO_REPLACE} --login NAME, with the login of Home Assistant"
+            yield "warning", "security", "the clients that came from mosquitto can switch devices below kv/", way
     try:
         trust = await client.trust.get()
     except Refused:
@@ -31,6 +38,12 @@ async def grant_findings(client: Client) -> AsyncIterator[tuple[str, str, str, s
     with suppress(Refused):
         for loss, users in (await read_losses(client, trust)).items():
             yield "warning" if loss.is_accidental else "info", "security", f"{', '.join(users)} {loss}", loss.remedy
+
+
+async def _has_no_kv_logins(client: Client) -> bool:
+    """Release 1.0.0 gave ``kv/`` to all of mosquitto's clients. Only the owner knows which one is Home Assistant."""
+    entry = await visible(client, LOGIN_POLICIES / (client.node,))
+    return entry is not None and LoginPolicy.from_value(entry.value).kv_logins is None
 
 
 def _stars(trust: TrustSet) -> Iterator[tuple[str, str, str, str]]:

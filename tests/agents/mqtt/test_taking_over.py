@@ -119,7 +119,7 @@ def test_mosquitto_conf(encoding: str, newline: str) -> None:
     found = read_conf(CONF.replace("\n", newline).encode(encoding))
     assert command_line(found) == (
         "kv mqtt serve --listen '[::]:1883' --tls-listen 192.0.2.7:8883 --certfile /etc/ssl/attic.pem "
-        "--data /var/lib/mosquitto/kvnode --users /etc/mosquitto/passwd --acl /etc/mosquitto/acl"
+        "--data /var/lib/mosquitto/kvnode --users /etc/mosquitto/passwd --acl /etc/mosquitto/acl --kv-login none"
     )
     assert found.bridges == {"garden": {"bridge": "garden.lan:1883", "topics": ['sensors/# in 1 garden/ ""']}}
     assert found.secrets == {"garden.lan:1883": {"user": "bridge", "password": "secret"}}
@@ -166,7 +166,7 @@ def test_settings_that_would_make_a_difference_are_listed() -> None:
         b"max_queued_messages 5\nlistener 0 /run/mqtt\nconnection a\naddress a\ntopic #\nbridge_capath ca"
     )
     assert [key for _, key, _ in found.not_taken] == ["max_queued_messages", "bridge_capath", "listener 0"]
-    assert not found.serve
+    assert found.serve == ["--kv-login", "none"]
 
 
 ACL = """\
@@ -190,7 +190,7 @@ def test_included_files_and_the_acl_are_imported(tmp_path: FilePath, capsys: pyt
     (tmp_path / "main.conf").write_text(f"include_dir {tmp_path}/conf.d\ninclude_dir {tmp_path}/missing")
     assert main(["mqtt", "import", str(tmp_path / "main.conf"), "--dry-run", "--format", "jsonl"]) == 0
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
-    assert rows[0]["text"] == f"kv mqtt serve --listen '[::]:1884' --acl {tmp_path}/acl"
+    assert rows[0]["text"] == f"kv mqtt serve --listen '[::]:1884' --acl {tmp_path}/acl --kv-login none"
     room, safe = "mqtt.living:_room.+.v1:.0", "--except 'mqtt.living:_room.safe.#'"
     assert [row["text"] for row in rows if row["what"] == "rights"] == [
         f"kv grant anna read {room} 'mqtt.cmnd.anna.#' {safe}",
@@ -235,7 +235,7 @@ def test_the_empty_pattern_maps_one_topic() -> None:
 )
 def test_a_listener_is_not_imported_without_its_restriction(restriction: str) -> None:
     found = read_conf(f"password_file users\nlistener 1883 127.0.0.1\nlistener 1884\n{restriction}".encode())
-    assert command_line(found) == "kv mqtt serve --listen 127.0.0.1:1883 --users users"
+    assert command_line(found) == "kv mqtt serve --listen 127.0.0.1:1883 --users users --kv-login none"
     assert [key for _, key, _ in found.not_taken] == ["listener 1884"]
 
 

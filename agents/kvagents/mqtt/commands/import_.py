@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.cli.console import Console, command, halfway, portion
+from kvagents.framework.cli.console import Console, command, halfway, only_with, portion
 from kvagents.mqtt.files import ConfigurationFiles, read_logins
 from kvnode.core.path import Path
 
@@ -24,9 +24,12 @@ if TYPE_CHECKING:
     is_flag=True,
     help="Also stop this host's mosquitto for good, and copy its logins and retained messages.",
 )
+@click.option("--kv-login", metavar="NAME", help="With --replace: grant kv/ to this login, and add it if it is new.")
 @click.option("--undo", is_flag=True, help="Copy them back to the replaced mosquitto, and start it.")
 @click.option("--dry-run", is_flag=True, help="Write nothing.")
-async def import_(console: Console, file: str, agent: str, replace: bool, undo: bool, dry_run: bool) -> None:
+async def import_(
+    console: Console, file: str, agent: str, replace: bool, undo: bool, dry_run: bool, kv_login: str | None = None
+) -> None:
     """Import a mosquitto.conf: print the equivalent kv mqtt serve command, configure its bridges, and list unsupported
     settings.
 
@@ -37,6 +40,7 @@ async def import_(console: Console, file: str, agent: str, replace: bool, undo: 
 
     if replace and undo:
         raise click.UsageError("--replace and --undo exclude each other")
+    only_with("--replace", "--kv-login")
     files = ConfigurationFiles()
     try:
         imported = await to_thread.run_sync(lambda: read_conf(files.read(FilePath(file)), files.included))
@@ -50,7 +54,7 @@ async def import_(console: Console, file: str, agent: str, replace: bool, undo: 
         rows = [("broker", command_line(imported))]
         with halfway():
             if replace:
-                rows = await replacing.replace(console, imported, dry_run=dry_run)
+                rows = await replacing.replace(console, imported, kv_login=kv_login, dry_run=dry_run)
             rows += await _import_rest(console, imported, agent, dry_run=dry_run)
     console.show({"WHAT": "what", "": "text"}, [{"what": what, "text": text} for what, text in rows])
 

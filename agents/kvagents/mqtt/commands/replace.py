@@ -15,6 +15,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import Console, portion, step
 from kvagents.framework.cli.systemd import folder_of, is_secured
+from kvagents.mqtt.commands.kv_login import provide_login, with_grant
 from kvagents.mqtt.commands.serve import launch
 from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.io.client import ClientError
@@ -75,8 +76,11 @@ def obstacle(found: Imported, *, secured: bool) -> str | None:
     return None
 
 
-async def replace(console: Console, found: Imported, *, dry_run: bool) -> list[Row]:
-    """Stop mosquitto for good, and copy its files and retained messages. If that fails, it runs again."""
+async def replace(console: Console, found: Imported, *, kv_login: str | None, dry_run: bool) -> list[Row]:
+    """Stop mosquitto for good, and copy its files and retained messages. If that fails, it runs again.
+
+    Only `kv_login` gets the topics below ``kv/``.
+    """
     secured = await is_secured(console)
     if reason := obstacle(found, secured=secured):
         raise click.UsageError(f"cannot replace mosquitto: {reason}")
@@ -85,14 +89,24 @@ async def replace(console: Console, found: Imported, *, dry_run: bool) -> list[R
     ours = theirs | {key: str(folder / key) for key in _FILES if key in theirs}
     if "listen" in ours and not _has_ipv6():  # mosquitto skips it too
         ours["listen"] = [address for address in ours["listen"] if not address.startswith("[::1]")]
+    if kv_login is not None:
+        ours = with_grant(ours, kv_login, folder)
     launch((), **{key.replace("-", "_"): value for key, value in ours.items()})  # only checks the options
     rows = [("broker", _install_command(ours)), ("house", f"broker: {json.dumps(ours)}")]
-    if secured and "acl" not in ours:
-        rows.append(("note", "each of mosquitto's logins can read and write the cluster's values, below kv/"))
     if found.bridges:
         rows.append(("note", "the bridges are down until the mqtt agent runs"))
-    if dry_run or mosquitto.is_replaced():
+    if dry_run:
         return rows
+    if not mosquitto.is_replaced():
+        rows += await _move(console, found, folder)
+    with _as_one_line():
+        if kv_login is not None and (password := provide_login(ours)):
+            rows.append(("password", password))
+    return rows
+
+
+async def _move(console: Console, found: Imported, folder: FilePath) -> list[Row]:
+    theirs = options_of(found)
     _check_service()
     assert found.database is not None
     with _as_one_line():
@@ -101,7 +115,7 @@ async def replace(console: Console, found: Imported, *, dry_run: bool) -> list[R
             with _stopped():
                 async with opened_database(FilePath(found.database)) as broker:
                     copied = await copy_to_tree(broker, client, lambda count: portion("copying", count, "message"))
-                rows += _store(folder, files)
+                rows = list(_store(folder, files))
                 with step("switching mosquitto off"):
                     mosquitto.keep_off()
     rows += [("not taken", f"the retained message at {topic!r}: {why}") for topic, why in copied.left_out.items()]

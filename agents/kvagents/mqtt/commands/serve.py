@@ -56,6 +56,12 @@ def _listen(option: str, text: str) -> click.Option:
 @click.option("--users", metavar="FILE", help="Admit the users in this mosquitto password file.")
 @click.option("--allow-anonymous", is_flag=True, help="With --users, also admit clients without a user name.")
 @click.option("--acl", metavar="FILE", help="Restrict topics by this mosquitto ACL file.")
+@click.option(
+    "--kv-login",
+    metavar="NAME",
+    multiple=True,
+    help="Keep the topics below kv/ for the cluster's users and this login of --users, or none. Repeatable.",
+)
 @click.option("--insecure", is_flag=True, help="Admit anyone, even from other machines.")
 @click.option("--name", metavar="NAME", help="The broker's name on all hosts (default: that of its node).")
 @click.option(
@@ -111,4 +117,6 @@ def launch(node: Sequence[str], **given: Any) -> Launch:
             f"other machines can reach {open_ones[0]}: require a login with --cluster-users or --users FILE, or pass "
             "--insecure to let anyone read and write everything"
         )
+    if isinstance(given.get("kv_login"), str):  # a house's file may have one name in place of a list
+        given["kv_login"] = [given["kv_login"]]
     return prepared(listen, node, **given)

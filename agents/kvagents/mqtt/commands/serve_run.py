@@ -39,6 +39,7 @@ def prepared(
     acl: str | None = None,
     allow_anonymous: bool = False,
     address: str | None = None,
+    kv_login: Sequence[str] = (),
 ) -> Launch:
     """Prepare the broker. `listen` maps each listener option to its addresses."""
     places = [
@@ -59,6 +60,7 @@ def prepared(
         acl=acl_file,
         anonymous=allow_anonymous,
         address=address or "",
+        kv_logins=tuple(kv_login),
     )
     return Launch("mqtt", log_level, partial(run_with_key, partial(_run, options), folder, nodes, "kv mqtt install"))
 

@@ -11,11 +11,13 @@ from anyio import to_thread
 from msgspec.structs import replace
 
 from kvagents.framework import CannotServe
+from kvagents.framework.toolbox.topics import TYPED
 from kvagents.mqtt.codec import Connect
 from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.passwords import Hash, parse_password_file
 from kvagents.mqtt.session import Connection
+from kvagents.mqtt.tree.paths import STATUSES
 from kvnode.client import Client, KvError
 from kvnode.client.points import visible
 from kvnode.data.clock import SYSTEM
@@ -31,13 +33,25 @@ POLL_S: Final = 2.0
 """The files are read again this often, since nothing tells the broker of an edit. A new login works that soon."""
 STEADY_S: Final = 0.1
 """A changed file counts once it has stayed the same for this long. Half of it would remove users."""
+_VALUES: Final = (TYPED, f"{STATUSES}/")
 
 
 class OwnLogins:
-    """Keeps the `policy` in step with the last valid version of each file."""
+    """Keeps the `policy` in step with the last valid version of each file.
 
-    def __init__(self, policy: LoginPolicy, users: FilePath | None = None, acl: FilePath | None = None) -> None:
+    With `trusts_names`, a client needs no password for a name that is not in the password file.
+    """
+
+    def __init__(
+        self,
+        policy: LoginPolicy,
+        users: FilePath | None = None,
+        acl: FilePath | None = None,
+        *,
+        trusts_names: bool = False,
+    ) -> None:
         self.policy = policy
+        self._trusts_names: Final = trusts_names
         self._server: Server | None = None
         self._hashes: dict[str, Hash] = {}
         self._loading: Final = anyio.Lock()
@@ -56,6 +70,8 @@ class OwnLogins:
         if name not in self._hashes:
             await self.reload()  # it may have been added a moment ago
         checked = self._hashes.get(name)
+        if checked is None and self._trusts_names:
+            return name
         user = await self._passwords(packet, peer)
         if user is not None and checked != self._hashes.get(name):
             return await self._passwords(packet, peer)
@@ -69,7 +85,19 @@ class OwnLogins:
 
     def may(self, user: str, client: str, topic: str, *, write: bool) -> bool:
         """See :class:`~kvagents.mqtt.session.upstream.TopicRules`."""
-        return self._acl.may(user, client, topic, write=write) or not self.policy.is_under_acl(user)
+        if self.withholds(user, topic):
+            return False
+        return not self.policy.is_under_acl(user) or self._acl.may(user, client, topic, write=write)
+
+    def withholds(self, user: str, topic: str) -> bool:
+        """See :class:`~kvagents.mqtt.session.upstream.TopicRules`. A user of the cluster has grants instead."""
+        if self.policy.kv_logins is None or not topic.startswith(_VALUES):
+            return False
+        has_cluster_rights = self._server is not None and self._server.broker.access is not None
+        if has_cluster_rights and not self.policy.is_own(user):
+            return False
+        is_unproven = self._trusts_names and user not in self._hashes
+        return is_unproven or self.policy.withholds_values(user)
 
     async def load(self) -> None:
         """Read the files. Raises CannotServe."""
@@ -111,7 +139,7 @@ class OwnLogins:
         if self._server is None:
             return
         removed = before.keys() - self._hashes.keys()
-        if self.policy.cluster_users:  # a new name displaces the cluster's user
+        if self.policy.cluster_users or self._trusts_names:  # a new name displaces those who have used it
             removed |= self._hashes.keys() - before.keys()
         certified = {client.user for client in self._server.broker.connections if client.is_certified}
         self._server.review(lambda user: user in removed and user not in certified)

@@ -27,7 +27,7 @@ from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.system.versions import software
 from kvnode.model.dialling import ADDRESS, UNCERTIFIED
 from kvnode.model.kinds import kinds
-from kvnode.model.login_policy import LoginPolicy
+from kvnode.model.login_policy import NO_LOGIN, LoginPolicy
 
 from .cluster_users import ClusterUsers
 from .listeners import Certificate, ListenAddress, listen, renew
@@ -73,6 +73,19 @@ class Options:
     """The house's address, which moves between hosts."""
     max_files: int | None = None
     """The number of files that the process may open."""
+    kv_logins: tuple[str, ...] = ()
+    """If there are any, no other login of the broker's own may use the topics below ``kv/``."""
+
+    @property
+    def trusts_names(self) -> bool:
+        """True if a client needs no proof of a name that is not in the password file."""
+        if self.users is None:
+            return self.insecure or not self._asks_for_certificates
+        return self.insecure and bool(self.kv_logins)
+
+    @property
+    def _asks_for_certificates(self) -> bool:
+        return self.certificate is not None and self.certificate.cafile is not None
 
     @property
     def max_clients(self) -> int:
@@ -83,11 +96,12 @@ class Options:
 
     def login_policy(self) -> LoginPolicy:
         """Return who gets in, apart from what the files say."""
+        granted = tuple(name for name in self.kv_logins if name != NO_LOGIN) if self.kv_logins else None
         if self.users is None:
-            return LoginPolicy(any_name=self.insecure, cluster_users=not self.insecure)
-        by_certificate = self.certificate is not None and self.certificate.cafile is not None
-        cluster_users = self.cluster_users and not by_certificate  # a certificate could name one of them
-        return LoginPolicy(any_name=by_certificate, anonymous=self.anonymous, cluster_users=cluster_users)
+            return LoginPolicy(any_name=self.insecure, cluster_users=not self.insecure, kv_logins=granted)
+        any_name = self._asks_for_certificates or self.trusts_names
+        cluster_users = self.cluster_users and not any_name  # a client could name one of them
+        return LoginPolicy(any_name=any_name, anonymous=self.anonymous, cluster_users=cluster_users, kv_logins=granted)
 
 
 class Parts:
@@ -153,7 +167,7 @@ class Parts:
 
 async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED) -> None:
     """Run a broker until cancelled. Signals `task_status` once it listens. Raises CannotServe."""
-    logins = OwnLogins(options.login_policy(), options.users, options.acl)
+    logins = OwnLogins(options.login_policy(), options.users, options.acl, trusts_names=options.trusts_names)
     await logins.load()
     login = logins if options.users or options.acl else None
     certificate, own = options.certificate, ""
@@ -167,6 +181,8 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
         login is not None or options.cluster_users or (context is not None and context.verify_mode is ssl.CERT_REQUIRED)
     )
     has_passwords = (options.cluster_users or options.users is not None) and not options.anonymous
+    if options.users is not None and options.trusts_names:
+        has_passwords = False
     async with AsyncExitStack() as stack:
         listeners = await listen(
             options.places,
@@ -182,7 +198,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             connect(options.nodes, author="mqtt", patient=True, identity=identity, options=CLIENT_OPTIONS)
         )
         parts = Parts(options, kv, login, wants_login=wants_login)
-        parts.broker.acl = logins if options.acl else None
+        parts.broker.acl = logins if options.acl or options.kv_logins else None
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:
             if options.data is not None:

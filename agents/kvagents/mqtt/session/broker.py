@@ -20,6 +20,10 @@ from .upstream import Access, TopicRules, Upstream
 
 _MAX_ROUTES: Final = 50_000
 """Maximum number of topics in the route cache."""
+_HOW_TO_GRANT: Final = (
+    "; kv/ needs a login with a password that the broker's option kv-login names. Home Assistant gets one from "
+    "kv hass setup"
+)
 _REPORT_EVERY_S: Final = 10.0
 """Minimum interval between searches for the subscribers from whom a topic is withheld."""
 
@@ -300,8 +304,17 @@ class Broker:
     def _report_subscription(self, session: Session, wanted: Filter, consequence: str = "") -> None:
         self._deprived.add(session)
         topics = "/".join(wanted.levels)
-        remedy = self.how_to_allow(session.user, "read", topics)
-        self.on_denied(session.client_id, f"{session.user} may not read all of {topics[:200]}{consequence}{remedy}")
+        remedy = self.remedy(session.user, "read", topics)
+        reader = session.user or "this client"
+        self.on_denied(session.client_id, f"{reader} may not read all of {topics[:200]}{consequence}{remedy}")
+
+    def remedy(self, user: str, mode: str, topic: str) -> str:
+        """Return the end of an error that says how to allow a topic."""
+        return _HOW_TO_GRANT if self.withholds(user, topic) else self.how_to_allow(user, mode, topic)
+
+    def withholds(self, user: str, topic: str) -> bool:
+        """See :meth:`TopicRules.withholds`."""
+        return self.acl is not None and self.acl.withholds(user, topic)
 
     def _report_withheld(self, route: _Route, topic: str) -> None:
         """Report the subscriptions that miss a message. The error from when they were made may have closed."""
@@ -318,6 +331,8 @@ class Broker:
 
         It is enough to read one's own share of a topic for all users: OwnTracks always asks for ``owntracks/+/+``.
         """
+        if self.withholds(user, "/".join(wanted.levels)):
+            return True
         if self.access is None or wanted.levels[0].startswith(("+", "#", "$")):
             return False
         for name in ("any", user):

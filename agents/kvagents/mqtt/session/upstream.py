@@ -28,6 +28,9 @@ class TopicRules(Protocol):
     def may(self, user: str, client: str, topic: str, *, write: bool) -> bool:
         """Return True if a client may publish to a topic, or receive from it."""
 
+    def withholds(self, user: str, topic: str) -> bool:
+        """Return True for a topic or filter below ``kv/``, if the login has no grant for those."""
+
 
 class Upstream(Protocol):
     """The tree, or a stand-in for it. No method blocks."""

@@ -21,7 +21,7 @@ from .lanes import Sent
 from .large import LARGEST_VALUE, PARTS
 from .node import LazyWrites, WriteResult, ignore_result
 from .outbox import LiveOutbox
-from .paths import how_to_allow, path_of
+from .paths import path_of
 from .presence import Present
 from .records import event_value
 from .restored import StoredMessage, Unsent
@@ -109,9 +109,10 @@ class Publisher:
         typed = self._view.typed
         is_will = item.present is None
         if not is_will and not self._state.broker.may(item.user, message.source, message.topic, write=True):
-            access = self._state.broker.access
-            lacks_grant = access is not None and not access.may(item.user, message.topic, write=True)
-            remedy = how_to_allow(item.user, "write", message.topic) if lacks_grant else ""
+            broker = self._state.broker
+            lacks_grant = broker.access is not None and not broker.access.may(item.user, message.topic, write=True)
+            has_remedy = lacks_grant or broker.withholds(item.user, message.topic)
+            remedy = broker.remedy(item.user, "write", message.topic) if has_remedy else ""
             raise Denied(f"{item.user or 'this client'} may not write there{remedy}")
         if not message.payload and message.retain and typed.is_foreign(path):
             why = f"{path} was kept, because it is not an MQTT message"
