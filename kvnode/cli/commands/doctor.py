@@ -12,7 +12,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.connecting import session as sessions
-from kvnode.cli.connecting.address import is_served, node_address, node_variable
+from kvnode.cli.connecting.address import answers, is_served, node_address, node_variable
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, unwrap
 from kvnode.cli.output.render import Output
@@ -123,8 +123,10 @@ async def _ask(
 
     given = console.node or (_address_of(config) if config else None)
     address = node_address(given)
+    has_answered = False
     try:
         async with sessions.open_node(given, console) as link:
+            has_answered = True
             client = link.client
             address = link.address
             answer = await client.inspection.diagnose(bundle=bundle)
@@ -145,6 +147,10 @@ async def _ask(
         why = str(error)
         if sessions.shuts_us_out(address, error):
             return {"findings": [_needs_login(address)]}
+        has_stopped = getattr(error, "code", None) == "stopping" or (has_answered and not _listens(address))
+        is_running = has_answered or sessions.turns_us_away(address, error) or _serves_its_socket(address, config)
+        if is_running and not has_stopped:
+            return {"findings": [_turned_away(address, error)]}
     if house is None and config is None and os.path.exists(_HOUSE_FILE):  # noqa: ASYNC240  # once, in a command
         house = FilePath()
     answer = await _stopped(_no_node(address, why, config, house, file=file), config, bundle=bundle)
@@ -161,6 +167,28 @@ def _needs_login(address: str) -> dict[str, Any]:
         step = "run kv doctor as the user who owns the node or its containers"
     way = f"{step}, or get a key with kv user invite"
     return _finding("error", "node", f"the node at {address} is running, but it needs a login to be examined", way)
+
+
+def _turned_away(address: str, error: BaseException) -> dict[str, Any]:
+    reason = str(error).rpartition(f"{address}: ")[2].removeprefix("no node could be reached: ")
+    way = "if it has too many connections, close some; if it hangs, look at its log, and restart it"
+    if "limit" in getattr(error, "fields", {}).get("codes", ()):
+        reason, _, way = reason.rpartition(": ")  # the node's own advice
+    return _finding("error", "node", f"the node at {address} is running, but cannot be examined: {reason}", way)
+
+
+def _listens(address: str) -> bool:
+    """Return True if any program accepts connections at the address."""
+    from kvnode.client import parse_address
+
+    parsed = parse_address(address)
+    return is_served(FilePath(parsed.path)) if parsed.kind == "unix" else answers(str(parsed))
+
+
+def _serves_its_socket(address: str, config: NodeConfig | None) -> bool:
+    """Return True if the configured node is running, and its port accepts connections."""
+    socket = config and config.socket_path
+    return bool(socket and is_served(socket) and _is_here(address) and _listens(address))
 
 
 def _is_here(address: str) -> bool:
@@ -198,6 +226,8 @@ def _no_node(
             return _finding("info", "node", "this host has not run a house yet", way)
     elif config is None:
         way += "; use --config FILE to check its folder, port and peers"
+    if _is_here(address) and _listens(address):
+        way = f"if a node has that port, it hangs or has too many connections; otherwise free the port, and {way}"
     reason = why.rpartition(f"{address}: ")[2]
     return _finding("error", "node", f"no node answers at {address}: {reason}", way)
 

@@ -127,6 +127,13 @@ def shuts_us_out(address: str, error: BaseException) -> bool:
     return "login_required" in getattr(error, "fields", {}).get("codes", ())
 
 
+def turns_us_away(address: str, error: BaseException) -> bool:
+    """Return True if a node runs at the address, although it could not be used: it has refused us, or it hangs."""
+    if set(getattr(error, "fields", {}).get("codes", ())) - {"unavailable"}:
+        return True
+    return address.startswith("unix:") and is_served(FilePath(address.removeprefix("unix:")))
+
+
 @asynccontextmanager
 async def open_client(address: str, timeout_s: float) -> AsyncIterator[Client]:
     """Connect a client. Tests replace this function with a fake."""

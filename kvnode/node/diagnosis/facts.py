@@ -89,7 +89,7 @@ async def _greet(connection: Connection) -> str | None:
         except (ConnectionClosed, FrameError, WireError) as err:
             return f"{connection.peer}: something other than a node answers: {err}"
         if isinstance(answer, p.Fail):
-            return None if answer.code == "login_required" else f"{connection.peer}: {answer.message}"
+            return None if answer.code in ("login_required", "limit") else f"{connection.peer}: {answer.message}"
         return None if isinstance(answer, p.ServerHello) else f"{connection.peer}: something other than a node answers"
     return f"{connection.peer}: connected, but no answer within {PROBE_TIMEOUT_S:g} s"
 

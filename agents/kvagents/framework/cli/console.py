@@ -39,7 +39,7 @@ from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
 from kvnode.cli.connecting import address
 from kvnode.cli.connecting.session import WRITE_GRACE_S as WRITE_GRACE_S
-from kvnode.cli.connecting.session import CommandSession
+from kvnode.cli.connecting.session import CommandSession, shuts_us_out, turns_us_away
 from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
@@ -163,3 +163,9 @@ class ValueParam(ParsedParam):
 
     def __init__(self) -> None:
         super().__init__("value", parse_value)
+
+
+def is_node_busy(console: Console, error: BaseException) -> bool:
+    """Return True if the selected node is running, and `error` has another cause than a lack of rights."""
+    node = address.node_address(console.node)
+    return turns_us_away(node, error) and not shuts_us_out(node, error)

@@ -16,9 +16,9 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.admitting import ask_for_server, may_admit
-from kvagents.framework.cli.console import Console, Unreachable, console_of, warn
+from kvagents.framework.cli.console import Console, Unreachable, console_of, is_node_busy, warn
 from kvagents.framework.cli.host_needs import SERVERS, needs_of_server
-from kvnode.client import KvError, parse_address
+from kvnode.client import KvError, Unavailable, parse_address
 from kvnode.service import install
 from kvnode.service.host_checks import warnings_before_start
 from kvnode.service.install import InstallPlan, Places
@@ -187,11 +187,13 @@ async def report_remaining_access(console: Console, kind: str, name: str) -> Non
 
 
 async def is_secured(console: Console) -> bool:
-    """True if a node answers and belongs to a secured cluster."""
+    """True if a node answers and belongs to a secured cluster. Raises KvError if one runs, but cannot be asked."""
     try:
         async with console.client() as client:
             return await client.trust.get() is not None
     except KvError as error:
+        if isinstance(error, Unavailable) and is_node_busy(console, error):
+            raise
         return "login_required" in error.fields.get("codes", ())
     except (OSError, click.ClickException):
         return False
