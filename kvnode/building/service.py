@@ -15,7 +15,6 @@ import logging
 import platform
 import random
 import signal
-import socket
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
@@ -46,7 +45,7 @@ from kvnode.node.diagnosis.metrics import reasons_not_ready
 from kvnode.node.driver import Driver
 from kvnode.node.errors import StartError, Stopping
 from kvnode.node.membership import Membership
-from kvnode.node.peers.discovery import is_host_name, is_wildcard, own_addresses
+from kvnode.node.peers.discovery import default_hosts, is_host_name, is_wildcard, own_addresses
 from kvnode.node.peers.manager import Peers
 from kvnode.node.peers.mdns import Mdns, machine_hosts
 from kvnode.node.reception import Reception
@@ -88,8 +87,6 @@ REMIND_EVERY_S: Final = 300.0
 ANNOUNCE_DELAY_S: Final = 1.0
 """Local addresses that appear within this time are announced together."""
 EXIT_FAILED: Final = 70
-_ROUTE_TARGETS: Final = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
-"""Addresses reserved for documentation. The route to them reveals the local address; nothing is sent."""
 
 _log: Final = logging.getLogger(__name__)
 
@@ -314,22 +311,7 @@ class Node:
     def _own_addresses(self) -> list[str]:
         if self._advertise is not None:
             return list(self._advertise)
-        hosts = set(self.peers.local_hosts)
-        if is_wildcard(self.address):
-            hosts |= _default_hosts(self.address)
-        return own_addresses(self.address, hosts)
-
-
-def _default_hosts(listen: Address) -> set[str]:
-    """Return this machine's addresses on its default routes; empty without a network."""
-    hosts: set[str] = set()
-    for family, target in _ROUTE_TARGETS:
-        if family == socket.AF_INET6 and ":" not in listen.host:
-            continue
-        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
-            probe.connect((target, 9))
-            hosts.add(str(probe.getsockname()[0]))
-    return hosts
+        return own_addresses(self.address, self.peers.local_hosts, default_hosts(self.address))
 
 
 def _log_report(report: Report, news: bool) -> None:

@@ -124,6 +124,22 @@ def by_mdns(folder: Path) -> None:
     until_said(house.attic, "node find", "no nodes found")
 
 
+def among_bridges(folder: Path) -> None:
+    """Each board has more Docker networks than a node announces, or a socket can listen on."""
+    settings = {"hosts": {"attic": {}, "cellar": {}}, "agents": {"rules": {}}}
+    house = House(folder, settings, ("raspberrypi", "raspberrypi"))
+    for host in house.hosts:
+        subprocess.run([*host.enter, "hostname", "unknown-to-dns"], check=True)
+        for number in range(24):  # as text, these come before the house's networks
+            ip(f"link add net{number} up type bridge", host.enter)
+            ip(f"addr add 10.1.{number}.1/24 dev net{number}", host.enter)
+    house.found()
+    house.move(NEW_NETWORK, 31, 32)
+    house.expect_reunion("the move of all hosts")
+    record = json.loads(house.attic.kv("get", "@.nodes.attic", "--format", "json"))
+    assert record["addresses"][0].startswith(f"{NEW_NETWORK}.31:"), record
+
+
 def after_an_upgrade(folder: Path, release: str) -> None:
     """An earlier release has joined the hosts, and they have split under it."""
     house = House(
@@ -143,6 +159,6 @@ def after_an_upgrade(folder: Path, release: str) -> None:
 
 if __name__ == "__main__":
     make_switch()
-    parts = {part.__name__: part for part in (by_name, by_mdns, after_an_upgrade)}
+    parts = {part.__name__: part for part in (by_name, by_mdns, among_bridges, after_an_upgrade)}
     with tempfile.TemporaryDirectory(prefix="kv-", ignore_cleanup_errors=True) as scratch:
         parts[sys.argv[1]](Path(scratch), *sys.argv[2:])

@@ -16,7 +16,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize("way", ["by_name", "by_mdns"])
+@pytest.mark.parametrize("way", ["by_name", "by_mdns", "among_bridges"])
 def test_one_host_moves_and_then_all(way: str, capfd: pytest.CaptureFixture[str]) -> None:
     run_apart(capfd, "tests.failover.new_router", way)
 

@@ -27,6 +27,7 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import BROKERS, house_address
+from kvnode.model.lan import lan_address
 from kvnode.model.login_policy import LoginPolicy
 from kvnode.service import install, mosquitto
 from kvnode.service.install import Places
@@ -248,7 +249,9 @@ async def _has_node(console: Console, places: Places) -> bool:
 
 
 def _addresses() -> list[str]:
-    """Return this machine's first IPv4 address according to ``hostname -I``, if any."""
+    """Return this machine's address in its router's network, or else its first IPv4 address, if any."""
+    if address := lan_address():  # the first may be on a bridge of Docker
+        return [address]
     program = shutil.which("hostname")
     if program is None:
         return []

@@ -8,8 +8,10 @@ exclusively on loopback announce or use one.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
-from ipaddress import ip_address
+import socket
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
 from typing import Final
 
 from kvnode.core.entry import Siblings
@@ -24,6 +26,10 @@ MAX_NODES: Final = 256
 """The maximum number of discovered nodes to dial. The first ones by name are chosen."""
 MAX_ADDRESSES: Final = 8
 """The maximum number of addresses to try per node."""
+_ROUTE_TARGETS: Final = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
+"""Addresses reserved for documentation. The route to them reveals the local address; nothing is sent."""
+_BRIDGE_POOL: Final = ip_network("172.16.0.0/12")
+"""Docker takes the addresses of its first bridges from here."""
 _HOST_NAME: Final = re.compile(r"(?=.{1,253}\Z)[a-z0-9][a-z0-9_-]*(\.[a-z0-9][a-z0-9_-]*)*")
 
 
@@ -91,11 +97,51 @@ def is_wildcard(address: Address) -> bool:
         return not address.host
 
 
-def own_addresses(listen: Address, local_hosts: Iterable[str]) -> list[str]:
-    """Return the addresses to announce: `listen` or, for a wildcard, those that the links use (`local_hosts`)."""
+def default_hosts(listen: Address) -> set[str]:
+    """Return this machine's addresses on its default routes; empty without a network, or if `listen` is specific."""
+    hosts: set[str] = set()
+    for family, target in _ROUTE_TARGETS:
+        if not is_wildcard(listen) or (family == socket.AF_INET6 and ":" not in listen.host):
+            continue
+        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((target, 9))
+            hosts.add(str(probe.getsockname()[0]))
+    return hosts
+
+
+def is_like_a_bridge(host: str) -> bool:
+    """Return True for the first address of a network, which a machine has on the bridges of its containers and guests.
+
+    The names of bridges are no guide, since users choose them.
+    """
+    try:
+        return ip_address(host).packed[-1] == 1
+    except ValueError:
+        return False
+
+
+def most_reachable_first(hosts: Iterable[str], *, linked: Collection[str], routed: Collection[str]) -> list[str]:
+    """Sort this machine's addresses: those that links use, then those on default routes, the others, and bridges."""
+
+    def rank(host: str) -> tuple[bool, bool, bool, bool, bool, str]:
+        is_bridge = host not in routed and is_like_a_bridge(host)
+        is_dockers = is_bridge and ip_address(host) in _BRIDGE_POOL
+        return is_bridge, host not in linked, host not in routed, is_dockers, ":" in host, host
+
+    return sorted(set(hosts), key=rank)
+
+
+def own_addresses(
+    listen: Address, linked: Iterable[str], routed: Iterable[str] = (), others: Iterable[str] = ()
+) -> list[str]:
+    """Return the addresses to announce: `listen` or, for a wildcard, those that peers are most likely to reach.
+
+    The candidates are the local addresses of the links, those on the default routes, and any `others`.
+    """
     if not is_wildcard(listen):
         return [str(listen)]
-    hosts = sorted({host.partition("%")[0] for host in local_hosts})
+    linked, routed, others = ({host.partition("%")[0] for host in some} for some in (linked, routed, others))
+    hosts = most_reachable_first([*linked, *routed, *others], linked=linked, routed=routed)
     addresses = [Address("tcp", host, listen.port) for host in hosts]
     return [str(a) for a in addresses if not a.is_loopback and not _is_link_local(a.host)][:MAX_ADDRESSES]
 

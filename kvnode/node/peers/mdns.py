@@ -26,7 +26,13 @@ from anyio.abc import TaskStatus
 from kvnode.data.system.extras import install_command
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.errors import StartError
-from kvnode.node.peers.discovery import own_addresses
+from kvnode.node.peers.discovery import (
+    MAX_ADDRESSES,
+    default_hosts,
+    is_like_a_bridge,
+    most_reachable_first,
+    own_addresses,
+)
 from kvnode.transport.address import Address, AddressError, parse_address
 from kvnode.transport.names import is_ip_address
 
@@ -40,7 +46,10 @@ RECHECK_S: Final = 5.0
 SERVICE: Final = "_kvnode._tcp.local."
 MOST_FOUND: Final = 256
 """The maximum number of nodes that one search returns."""
-MOST_ADDRESSES: Final = 8
+MOST_ADDRESSES: Final = 2 * MAX_ADDRESSES
+"""The maximum number of addresses to read for one node. Release 1.0.0 announces eight of each family."""
+MOST_INTERFACES: Final = 16
+"""Linux lets a socket listen for multicast on only twenty interfaces."""
 ASK_MS: Final = 1_000
 """The timeout for fetching the details of one node."""
 ASK_ALL_S: Final = 3.0
@@ -100,13 +109,26 @@ def _find(seconds: float, service: str, interfaces: Sequence[str] | None) -> lis
 
 def _open(interfaces: Sequence[str] | None) -> Zeroconf:
     try:
-        from zeroconf import InterfaceChoice, Zeroconf
+        from zeroconf import Zeroconf
     except ImportError:
         raise MdnsUnavailable(f"{MISSING}: {install_command('mdns')}") from None
     try:
-        return Zeroconf(interfaces=list(interfaces) if interfaces is not None else InterfaceChoice.All)
+        return Zeroconf(interfaces=list(interfaces) if interfaces is not None else _best_interfaces())
     except OSError as err:
         raise MdnsUnavailable(f"mDNS cannot be used here: {err}") from err
+
+
+def _best_interfaces() -> list[str]:
+    """Return the IPv4 addresses on which other nodes are most likely to be heard."""
+    routed = default_hosts(Address("tcp", "", 0))
+    hosts = most_reachable_first((host for host in _interface_hosts() if ":" not in host), linked=(), routed=routed)
+    return hosts[:MOST_INTERFACES]
+
+
+def _interface_hosts() -> list[str]:
+    import ifaddr
+
+    return [ip.ip if isinstance(ip.ip, str) else ip.ip[0] for adapter in ifaddr.get_adapters() for ip in adapter.ips]
 
 
 def found_of(info: ServiceInfo, service: str) -> Found:
@@ -181,15 +203,12 @@ async def keep_announced(
 
 
 def machine_hosts(listen: Address) -> list[str]:
-    """Return the local addresses that the wildcard `listen` covers, or loopback if there are no others."""
+    """Return the best local addresses that the wildcard `listen` covers, or loopback if there are no others."""
     try:
-        import ifaddr
+        covered = [host for host in _interface_hosts() if ":" not in host or ":" in listen.host]
     except ImportError:
         raise StartError(f"mdns: {MISSING}: {install_command('mdns')}") from None
-    ips = [ip.ip for adapter in ifaddr.get_adapters() for ip in adapter.ips]
-    found = own_addresses(listen, (ip for ip in ips if isinstance(ip, str)))
-    if ":" in listen.host:
-        found += own_addresses(listen, (ip[0] for ip in ips if isinstance(ip, tuple)))
+    found = own_addresses(listen, (), default_hosts(listen).intersection(covered), covered)
     return [parse_address(text).host for text in found] or ["127.0.0.1"]
 
 
@@ -200,6 +219,8 @@ def is_neighbour(address: Address) -> bool:
     if not address.port or address.is_loopback or not is_ip_address(address.host):
         return False
     host = ip_address(address.host.partition("%")[0])
+    if is_like_a_bridge(str(host)) and str(host) in _interface_hosts():
+        return False  # the other machine has a bridge with the same address
     networks = []
     for adapter in ifaddr.get_adapters():
         for ip in adapter.ips:

@@ -9,7 +9,7 @@ import ifaddr
 import pytest
 
 from kvnode.node.errors import StartError
-from kvnode.node.peers.mdns import keep_announced, machine_hosts
+from kvnode.node.peers.mdns import is_neighbour, keep_announced, machine_hosts
 from kvnode.transport.address import parse_address
 
 
@@ -18,6 +18,15 @@ def test_a_node_without_links_announces_its_interfaces(monkeypatch, listen, host
     ips = [ifaddr.IP(ip, 8, "eth0") for ip in ("127.0.0.1", ("fe80::1", 0, 2), ("fd00::7", 0, 0), "192.0.2.7")]
     monkeypatch.setattr(ifaddr, "get_adapters", lambda: [ifaddr.Adapter("eth0", "eth0", ips)])
     assert machine_hosts(parse_address(listen)) == hosts
+
+
+def test_the_bridges_of_containers_come_last_and_lead_to_no_other_machine(monkeypatch):
+    hosts = [*(f"172.{number}.0.1" for number in range(17, 27)), "192.168.1.2", ("fd00::7", 0, 0)]
+    adapters = [ifaddr.Adapter("any", "any", [ifaddr.IP(host, 16, "any")]) for host in hosts]
+    monkeypatch.setattr(ifaddr, "get_adapters", lambda: adapters)
+    assert machine_hosts(parse_address("[::]:1")) == ["192.168.1.2", "fd00::7", *hosts[:6]]
+    assert not is_neighbour(parse_address("172.17.0.1:1"))
+    assert is_neighbour(parse_address("192.168.1.1:1"))
 
 
 @pytest.mark.anyio

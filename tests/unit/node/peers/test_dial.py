@@ -149,12 +149,19 @@ def test_what_is_learned_is_bounded() -> None:
         ("[::1]:27590", [], ["[::1]:27590"]),
         ("192.168.1.2:27590", ["10.0.0.1"], ["192.168.1.2:27590"]),
         ("attic.lan:27590", [], ["attic.lan:27590"]),
-        ("0.0.0.0:27590", ["127.0.0.1", "192.168.1.2", "10.0.0.1"], ["10.0.0.1:27590", "192.168.1.2:27590"]),
+        ("0.0.0.0:27590", ["127.0.0.1", "192.168.1.2", "10.0.0.1"], ["192.168.1.2:27590", "10.0.0.1:27590"]),
         ("[::]:27590", ["fe80::1%eth0", "2001:db8::5", "::1"], ["[2001:db8::5]:27590"]),
     ],
 )
 def test_what_a_node_announces(listen: str, hosts: list[str], announced: list[str]) -> None:
     assert own_addresses(parse_address(listen), hosts) == announced
+
+
+def test_the_addresses_that_peers_can_reach_come_first() -> None:
+    bridges = [f"172.{number}.0.1" for number in range(17, 27)]
+    announced = own_addresses(parse_address("[::]:1"), [*bridges, "198.18.0.5"], ["192.168.1.2"], ["fd00::7"])
+    assert announced == ["198.18.0.5:1", "192.168.1.2:1", "[fd00::7]:1", *(f"{host}:1" for host in bridges[:5])]
+    assert own_addresses(parse_address("[::]:1"), (), (), [*bridges, "192.168.1.1"])[0] == "192.168.1.1:1"
 
 
 def test_wildcards() -> None:
