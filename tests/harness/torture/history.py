@@ -23,6 +23,12 @@ TOOLS: Final = "tools"
 COUNTERS: Final = f"{TOOLS}.count"
 MAPS: Final = f"{TOOLS}.map"
 MIRRORED: Final = f"{TOOLS}.mirror"
+TRANSFERS: Final = f"{TOOLS}.transfer"
+SIDES: Final = ("a", "z")
+"""A ledger has ``SIDE.LEDGER.amount`` on both sides, and ``SIDE.LEDGER.item`` on one; see :mod:`.transfers`."""
+SUMS: Final = f"{TRANSFERS}.sum"
+"""Has a counter for each ledger."""
+LEDGER_TOTAL: Final = 1_000_000
 
 
 class WriteOf(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -125,16 +131,40 @@ class Added(_Record, frozen=True):
     digit: int
     outcome: str
     code: str = ""
+    is_on_disk: bool = False
 
 
 class Counted(_Record, frozen=True):
-    """A counter's total in hexadecimal, or an error `code`. A `final` one was read after the nodes agreed."""
+    """A counter's total in hexadecimal, or an error `code`, asked for at `start`.
+
+    A `final` one was read after the nodes agreed.
+    """
 
     node: str
     path: str
     total: str
     code: str = ""
     final: bool = False
+    start: int = 0
+
+
+class Moved(_Record, frozen=True):
+    """A transfer within a ledger was applied."""
+
+    node: str
+    ledger: str
+
+
+class Listed(_Record, frozen=True):
+    """The paths and values of the ledgers in one ``listing`` or ``dump``, or the ``sums`` of some of their counters.
+
+    `is_behind` means that the node said that it was catching up.
+    """
+
+    node: str
+    how: str
+    rows: tuple[tuple[str, int], ...]
+    is_behind: bool = False
 
 
 class Updated(_Record, frozen=True):
@@ -204,7 +234,9 @@ class BecameCurrent(_Record, frozen=True):
     has_probe: bool
 
 
-ToolRecord = Added | Counted | Updated | Held | Retired | Stored | Shown | Copied | Resumed | BecameCurrent
+ToolRecord = (
+    Added | Counted | Moved | Listed | Updated | Held | Retired | Stored | Shown | Copied | Resumed | BecameCurrent
+)
 Record = Invoke | Ok | Stands | Fail | Info | Watching | Seen | Mark | Fault | ToolRecord
 
 _encoder: Final = msgspec.json.Encoder()

@@ -31,6 +31,7 @@ from .plan import ROUND_S, Round, make_plan
 from .readers import Readers
 from .returns import KINDS, Returns
 from .tools import MirrorScript, Tools
+from .transfers import Transfers
 from .turnstile import Turnstile
 
 QUIET_LIMIT_S: Final = 90.0
@@ -42,6 +43,8 @@ _POLL_S: Final = 0.2
 _TOOL_COUNTS: Final = {
     "added": "additions",
     "counted": "totals read",
+    "moved": "transfers",
+    "listed": "listings, dumps and sums of them",
     "updated": "map updates",
     "held": "locks held",
     "resumed": "runs with a state file",
@@ -148,6 +151,7 @@ class _Run:
         self._say: Final = say
         self._turnstiles: Final = {node: Turnstile() for node in cluster.nodes}
         self._tools: Final = Tools(history, random.Random(rng.random()))
+        self._transfers: Final = Transfers(history, self._tools, random.Random(rng.random()))
         self._readers: Final = Readers(cluster, history)
         self._script: Final = MirrorScript(cluster.folder / "mirror.state", history)
 
@@ -189,6 +193,15 @@ class _Run:
         client = await self._client(stack, "", node)
         return Watcher(client.client, node, "shared", self._history, latest=latest)
 
+    async def _transfer_at(self, node: str, stop: anyio.Event) -> None:
+        """Run a node's writer and reader of ledgers. On one connection, a transfer would queue behind a listing."""
+        async with AsyncExitStack() as stack:
+            writer = await self._client(stack, f"{node}-transfers", node)
+            reader = await self._client(stack, f"{node}-listings", node)
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._transfers.write, writer, 2 * self._config.pause_s, stop)
+                tasks.start_soon(self._transfers.read, reader, TOOL_PAUSES * self._config.pause_s, stop)
+
     async def _watch_anew(self, hand: Recorder) -> None:
         """Keep starting new watches while faults are in progress."""
         while True:
@@ -213,7 +226,10 @@ class _Run:
             rng=self._rng,
         )
         await faults.heal()
+        await self._transfers.prepare(next(iter(hands.values())))
         async with anyio.create_task_group() as tasks:
+            for node in hands:
+                tasks.start_soon(self._transfer_at, node, stop)
             for load in loads:
                 tasks.start_soon(load.run, stop)
             for user in users:

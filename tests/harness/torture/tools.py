@@ -53,7 +53,7 @@ class Tools:
         """Use the tools at random until `stop` is set."""
         kinds: dict[Callable[[Recorder], Awaitable[object]], int] = {
             self.add: 4,
-            self._read_latest: 2,
+            self.read_latest: 2,
             self.update: 2,
             self._hold_lock: 2,
             self.write_mirrored: 3,
@@ -78,23 +78,25 @@ class Tools:
         except KvError as error:
             outcome = outcome_of(error)
             code = error.code
-        self._history.add(Added(self._history.now, client.node, path, digit, outcome, code))
+        self._history.add(Added(self._history.now, client.node, path, digit, outcome, code, is_on_disk=ack == "disk"))
         return outcome == "ok"
 
-    async def _read_latest(self, client: Recorder) -> None:
+    async def read_latest(self, client: Recorder) -> None:
+        """Read one of the counters that are in use."""
         if self.counters:
             with anyio.move_on_after(TIMEOUT_S):
                 await self.read(client, self._rng.choice(self.counters[-PARALLEL_COUNTERS:]))
 
     async def read(self, client: Recorder, path: str, *, final: bool = False) -> None:
         """Read a counter."""
+        start = self._history.now
         total = ""
         code = ""
         try:
             total = f"{await client.client.counter(path):x}"
         except KvError as error:
             code = error.code
-        self._history.add(Counted(self._history.now, client.node, path, total, code, final))
+        self._history.add(Counted(self._history.now, client.node, path, total, code, final, start))
 
     async def update(self, client: Recorder, ack: str = "disk") -> None:
         """Set a new key in the map that all nodes share. Merge concurrent maps, as their owner would."""

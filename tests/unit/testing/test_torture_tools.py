@@ -13,7 +13,9 @@ from tests.harness.torture.history import (
     BecameCurrent,
     Copied,
     Counted,
+    Fault,
     Held,
+    Listed,
     Record,
     Resumed,
     Retired,
@@ -44,6 +46,16 @@ def held(start: int, token: int) -> list[Record]:
     return [Held(10, 0, "a", "lock", 5), Held(20, start, "a", "lock", token)]
 
 
+def listed(left: int, right: int, *items: str, total: int = 1_000_000) -> list[Record]:
+    rows = {"a.x.amount": left, "sum.x": total, "z.x.amount": right} | {f"{side}.x.item": 1 for side in items}
+    return [Listed(1, "a", "listing", tuple((f"tools.transfer.{path}", value) for path, value in rows.items()))]
+
+
+def read(start: int, total: str) -> Record:
+    return Counted(start + 1, "a", COUNTER, total, start=start)
+
+
+STORED = Added(2, "a", COUNTER, 0, "ok", is_on_disk=True)
 CASES: dict[str, tuple[list[Record], dict[str, Any], str | None]] = {
     "an unanswered addition counts": (counted("11"), {}, None),
     "an unanswered addition does not count": (counted("1"), {}, None),
@@ -52,6 +64,25 @@ CASES: dict[str, tuple[list[Record], dict[str, Any], str | None]] = {
     "a refused addition counts": (counted("101"), {}, "counter"),
     "a counter is refused": ([Counted(1, "a", COUNTER, "", "ambiguous")], {}, "counter"),
     "a counter grows": ([], {f"{COUNTER}.a~{run}": 1 for run in range(4)}, "counter"),
+    "a ledger balances": (listed(1, 999_999, "z"), {}, None),
+    "a ledger has not arrived": ([Listed(1, "a", "dump", ())], {}, None),
+    "a listing joins two amounts": (listed(1, 999_998, "z"), {}, "torn"),
+    "a listing lacks the item": (listed(1, 999_999), {}, "torn"),
+    "a listing has the item twice": (listed(1, 999_999, "a", "z"), {}, "torn"),
+    "a listing has a wrong sum": (listed(1, 999_999, "z", total=7), {}, "torn"),
+    "a node that is behind has half a batch": (
+        [Listed(1, "a", "dump", (("tools.transfer.a.x.amount", 1),), is_behind=True)],
+        {},
+        "torn while catching up",
+    ),
+    "a sum is whole": ([Listed(1, "a", "sums", (("tools.transfer.sum.x", 1_000_000),))], {}, None),
+    "a sum is torn": ([Listed(1, "a", "sums", (("tools.transfer.sum.x", 999_999),))], {}, "torn"),
+    "a fold shows twice": ([read(3, "2")], {}, "counter"),
+    "a fold hides a stored addition": ([STORED, Fault(3, "start", "a"), read(4, "0")], {}, "counter"),
+    "a read begins before the addition": ([STORED, read(1, "0")], {}, None),
+    "a restore takes an addition": ([STORED, Fault(3, "restore", "a"), read(4, "0")], {}, None),
+    "a fold hides what was shown": ([read(1, "10"), read(4, "0")], {}, "counter"),
+    "a kill takes what was shown": ([read(1, "10"), Fault(3, "start", "a"), read(4, "0")], {}, None),
     "an update is kept": ([Updated(1, "a", MAP, "k", "ok")], {MAP: {"k": 1}}, None),
     "an update is lost": ([Updated(1, "a", MAP, "k", "ok")], {MAP: {}}, "update"),
     "holders take turns": (held(11, 6), {}, None),

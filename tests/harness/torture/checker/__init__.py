@@ -26,6 +26,7 @@ from .laws import (
     values_were_written,
     watches_are_true,
 )
+from .moments import reads_show_one_moment
 from .tools import tools_keep_their_promises
 
 __all__ = ["Violation", "check", "different_words"]
@@ -48,4 +49,5 @@ def check(
         *conditions_were_kept(evidence, causality),
         *watches_are_true(evidence),
         *tools_keep_their_promises(evidence.tool_records, dumps),
+        *reads_show_one_moment(evidence.tool_records),
     ]

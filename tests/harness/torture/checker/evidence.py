@@ -109,9 +109,9 @@ class Evidence:
         """Every (dot, path, value) in a reply, watch or dump."""
         self._open: dict[int, Invoke] = {}
         for record in records:
-            if isinstance(record, ToolRecord):
+            if isinstance(record, ToolRecord | Fault):
                 self.tool_records.append(record)
-            else:
+            if not isinstance(record, ToolRecord):
                 self._take(record)
         for invoke in self._open.values():
             self._end(invoke, inf)
