@@ -7,6 +7,7 @@ from typing import Final
 from kvnode.node.driver import Driver
 
 from .access.policy import HouseholdPolicy
+from .access.protection_keeper import ProtectionKeeper
 from .health.contributor import HouseHealth
 from .write_check import HouseWriteCheck
 
@@ -19,3 +20,5 @@ class Building:
         self.writes: Final = HouseWriteCheck(driver.replica.state)
         driver.on_system_notify(self.writes.on_system_changes)
         self.health: Final = HouseHealth(driver)
+        if driver.replica.state.view is None:
+            ProtectionKeeper(driver)

@@ -19,6 +19,8 @@ from kvnode.data.text.times import DurationError, parse_duration
 
 HELPERS: Final = Path(("home", "helpers"))
 """The page makes its helpers below this path."""
+MARKS: Final = ("adults", "confirm", "entrance")
+"""The keys of an annotation that protect a device."""
 
 
 @dataclass(frozen=True, slots=True)

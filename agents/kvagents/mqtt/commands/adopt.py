@@ -128,9 +128,9 @@ def _planned(
         wanted = [entity for entity in device.entities if is_meant(entity, levels)]
         if wanted and (not names or device.id in names or device.name in names):
             place = adoption.dest(device, dest)
-            rows += adoption.rows(device, wanted, place)
-            if device.id not in adoption.adopted:
+            if device.id not in adoption.adopted:  # first, or it could overwrite the marks that return
                 rows += [ProposedEntry(path, value) for path, value in area_of(device, place).items()]
+            rows += adoption.rows(device, wanted, place)
     return rows
 
 
