@@ -879,7 +879,7 @@ components:
       type: object
       properties:
         role: {enum: [adult, child, guest]}
-        entrances: {type: boolean, description: "Whether a child may open outer doors and gates. Without it, that stays as it is, and a new child may."}
+        entrances: {type: boolean, description: "Whether a child may open outer doors and gates. Without it, that stays as it is, and a new child may not."}
         rooms: {type: array, items: {type: string}, maxItems: 50, description: The rooms of a guest.}
         until: {$ref: "#/components/schemas/Time"}
     Users:

@@ -68,7 +68,13 @@ def logins_of(trust: TrustSet, user: str) -> list[Mapping[str, Any]]:
     """Return a user's passwords and tokens, or an empty list for an unknown user."""
     if trust.value(USER, user) is None:
         return []
-    return [trust.value(LOGIN, label) or {} for label in trust.names(LOGIN) if label.partition(".")[0] == user]
+    return list(labelled_logins(trust, user).values())
+
+
+def labelled_logins(trust: TrustSet, user: str) -> dict[str, Mapping[str, Any]]:
+    """Return the passwords and tokens of a name by their labels, even if its user has been removed."""
+    names = [name for name in trust.names(LOGIN) if name.partition(".")[0] == user]
+    return {name.partition(".")[2]: trust.value(LOGIN, name) or {} for name in names}
 
 
 def find_token(logins: Iterable[Mapping[str, Any]], secret: str) -> Mapping[str, Any] | None:

@@ -6,30 +6,40 @@ import shlex
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import quote, urlsplit
 
+from kvnode.building.access.private_rooms import private_paths
 from kvnode.cli.arguments.rows import checked_user_name
 from kvnode.cli.errors import usage
-from kvnode.client.points import load_subtree
+from kvnode.cli.trust.access import read_household
+from kvnode.cli.trust.accounts import end_logins, set_user
 from kvnode.data.clock import SYSTEM
-from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.device_model import find_devices
 from kvnode.model.dialling import ADDRESS
-from kvnode.model.points import Points
 from kvnode.model.sources import STATUS, state_of
-from kvnode.security.logins import new_token
-from kvnode.security.rights import CHILDREN, DEVICES, ENTRANCES, FAMILY, GUEST, Visit, rights_of
-from kvnode.security.statements import GRANT, LOGIN, USER
+from kvnode.security.logins import labelled_logins, new_token
+from kvnode.security.people import INVITED, Holder, has_role, holder_of, namesake_of
+from kvnode.security.rights import CHILDREN, DEVICES, ENTRANCES, FAMILY, GUEST, Visit, rights_of, rules_in, visit_of
+from kvnode.security.statements import GRANT, LOGIN, NODE, USER
 
 if TYPE_CHECKING:
     from kvnode.cli.trust.admin import Admin
     from kvnode.client import Client
+    from kvnode.security.trustset import TrustSet
 
 FAMILY_RULES: Final = ([["home.#", "web.rooms", "web.energy"], [], "read", DEVICES], [["home.#"], [], "write", DEVICES])
 DEVICE: Final = "phone"
 MAX_ROOMS: Final = 50
+
+
+class Invitation(NamedTuple):
+    """A `link` that logs a phone in, and the `label` that revokes it."""
+
+    label: str
+    link: str
+    warnings: list[str]
 
 
 def is_local(url: str) -> bool:
@@ -50,7 +60,8 @@ def membership(
 ) -> dict[str, Any]:
     """Return the fields that make a user an ``adult``, a ``child`` or a ``guest``. Raises CliError.
 
-    `entrances` says whether a child may open outer doors and gates. None leaves that as it is.
+    `entrances` says whether a child may open outer doors and gates. With None, a new child may not, and any other
+    stays as it is.
     """
     if entrances is not None and role != "child":
         raise usage("the right to open outer doors and gates can only be set for a child")
@@ -66,37 +77,49 @@ def membership(
     return {"groups": [], GUEST: Visit(tuple(rooms), int(until.timestamp())).value()}
 
 
-async def check_rooms(client: Client, rooms: Sequence[str]) -> None:
-    """Raise CliError unless each of these rooms has a device."""
-    if not rooms:
-        return
-    points = Points()
-    for top in (SOURCES, ABOUT):
-        await load_subtree(client, points, top)
-    devices = find_devices(points)
-    for room in rooms:
+async def with_private_rooms(client: Client, trust: TrustSet, fields: dict[str, Any]) -> dict[str, Any]:
+    """Open those rooms of a guest that are closed to the family. Raises CliError for a room without a device."""
+    visit = visit_of(fields)
+    if visit is None:
+        return fields
+    household = await read_household(client)
+    devices = find_devices(household.points)
+    for room in visit.rooms:
         if not devices.in_room(room):
             raise usage(f"the house has no room {room!r}{did_you_mean(room, devices.rooms)}")
+    family = trust.value(GRANT, FAMILY)
+    if family is None:
+        return fields
+    private = private_paths(household, rules_in(family), visit.rooms)
+    return fields | {GUEST: visit._replace(private=private).value()}
 
 
-async def set_membership(admin: Admin, user: str, fields: Mapping[str, Any]) -> None:
-    """Add a user with the `fields` from :func:`membership`, or change one. Raises CliError.
+async def set_membership(admin: Admin, user: str, fields: Mapping[str, Any]) -> list[str]:
+    """Add a user with the `fields` from :func:`membership`, or change one. Returns the warnings. Raises CliError.
 
     If the group ``family`` has no grant yet, it gets to read and write ``home.#``.
     """
-    if user in (FAMILY, CHILDREN):
-        raise usage(f"{user} is the name of a group")
+    _refuse_other_holder(admin.trust, user)
     old = admin.trust.value(USER, user) or {}
     other_groups = [group for group in old.get("groups", ()) if group not in (FAMILY, CHILDREN)]
-    if old.get("operator") or rights_of(admin.trust, user).is_agent:
-        raise usage(f"{user} is an operator or an agent; change that with kv user add")
+    if old.get("operator"):
+        raise usage(f"{user} is an operator; change that with kv user add")
     if GUEST in fields and GUEST not in old:
         _refuse_wider_rights(admin, user, other_groups)
-    dropped = (GUEST,) if CHILDREN in fields["groups"] else (GUEST, ENTRANCES)
-    kept = {key: value for key, value in old.items() if key not in dropped}
-    await admin.change(USER, user, {**kept, **fields, "groups": [*other_groups, *fields["groups"]]})
+    kept = {key: value for key, value in old.items() if key not in (GUEST, ENTRANCES)}
+    warnings = await set_user(admin, user, {**kept, **fields, "groups": [*other_groups, *fields["groups"]]})
     if FAMILY in fields["groups"] and admin.trust.value(GRANT, FAMILY) is None:
         await admin.grant(FAMILY, FAMILY_RULES)
+    return warnings
+
+
+def _refuse_other_holder(trust: TrustSet, name: str) -> None:
+    """Raise CliError if a name belongs to anything but a person."""
+    holder = holder_of(trust, name)
+    if holder is Holder.GROUP:
+        raise usage(f"{name} is the name of a group; choose another name")
+    if holder is Holder.MACHINE:
+        raise usage(f"{name} is the account of a gateway, an agent or another program; choose another name")
 
 
 def _refuse_wider_rights(admin: Admin, user: str, groups: Sequence[str]) -> None:
@@ -113,39 +136,46 @@ def _refuse_wider_rights(admin: Admin, user: str, groups: Sequence[str]) -> None
 
 
 def invited_name(admin: Admin, typed: str) -> str:
-    """Return the name of a known user, or one that nobody could take for another user's. Raises CliError."""
+    """Return the name of a known person, or one that nobody could take for another's. Raises CliError."""
     name = checked_user_name(typed)
-    if admin.trust.value(USER, name) is not None:
-        return name
-    for known in admin.trust.names(USER):
-        if known.casefold() == name.casefold():
-            raise usage(f"there is a user {known} already; invite them by that spelling, or choose another name")
+    namesake = namesake_of(admin.trust, name)
+    _refuse_other_holder(admin.trust, namesake)
+    if namesake != name:
+        raise usage(f"there is a user {namesake} already; invite them by that spelling, or choose another name")
+    hosts = map(str.casefold, admin.trust.names(NODE))
+    if admin.trust.value(USER, name) is None and name.casefold() in hosts:
+        raise usage(f"{name} is the name of a host; choose another name")
     return name
 
 
-def ending_grants(admin: Admin, user: str) -> list[str]:
-    """Return a warning if an invitation would drop the grants of a guest whose visit is over."""
+async def _end_former_access(admin: Admin, user: str, fields: Mapping[str, Any] | None) -> list[str]:
+    """Remove the links that give nothing now, and that the new `fields` would revive. Returns the warnings."""
     rights = rights_of(admin.trust, user)
-    if rights.visit is None or not rights.visit.is_over(SYSTEM.now().timestamp()) or not rights.rules:
+    if rights.visit is not None and rights.visit.is_over(SYSTEM.now().timestamp()):
+        if fields is None:
+            raise usage(f"the visit of {user} has ended; give it rooms and a new end")
+        await admin.remove_user(user)
+        lost = ", ".join(dict.fromkeys(f"{rule.mode} {rule.pattern.text}" for rule in rights.rules))
+        warning = f"the earlier visit has ended, and with it the rights to {lost}; kv grant gives them again"
+        return [warning] if lost else []
+    has_access = rights.operator or bool(rights.rules) or has_role(admin.trust, user)
+    if has_access or fields is None:
         return []
-    lost = ", ".join(dict.fromkeys(f"{rule.mode} {rule.pattern.text}" for rule in rights.rules))
-    return [f"the earlier visit has ended, and with it the rights to {lost}; kv grant gives them again"]
+    labels = list(filter(INVITED.fullmatch, labelled_logins(admin.trust, user)))
+    await end_logins(admin, user, labels)
+    return [f"{user} had no rights left, so the earlier links no longer work"] if labels else []
 
 
-async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | None = None) -> tuple[str, str]:
-    """Give `user` another token, and return its label and the link for the page at `url`. Raises CliError.
+async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | None = None) -> Invitation:
+    """Give `user`, a name from :func:`invited_name`, another token for the page at `url`. Raises CliError.
 
     `fields` come from :func:`membership`. Without them, a new user is an adult, and any other stays as they are.
     """
-    visit = rights_of(admin.trust, user).visit
-    if visit is not None and visit.is_over(SYSTEM.now().timestamp()):
-        if fields is None:
-            raise usage(f"the visit of {user} has ended; give it rooms and a new end")
-        await admin.remove_user(user)  # the links of an earlier guest of this name must not work again
+    warnings = await _end_former_access(admin, user, fields)
     if fields is not None or admin.trust.value(USER, user) is None:
-        await set_membership(admin, user, fields or membership("adult"))
+        warnings += await set_membership(admin, user, fields or membership("adult"))
     labels = (DEVICE if number == 1 else f"{DEVICE}-{number}" for number in count(1))
     label = next(one for one in labels if admin.trust.value(LOGIN, f"{user}.{one}") is None)
     token, login = new_token()
     await admin.change(LOGIN, f"{user}.{label}", login)
-    return label, f"{url.partition('#')[0]}#login={quote(user, safe='')}:{token}"
+    return Invitation(label, f"{url.partition('#')[0]}#login={quote(user, safe='')}:{token}", warnings)

@@ -67,7 +67,7 @@ async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST invitations``: add a user if necessary, give them a token, and return the link that logs them in."""
-    from kvagents.web.invitations import ending_grants, invite, invited_name
+    from kvagents.web.invitations import invite, invited_name
     from kvnode.cli.trust.access import role_warnings
 
     await check_operator(visitor)
@@ -78,15 +78,14 @@ async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     async with administering(request, visitor, "kv web invite") as admin:
         user = invited_name(admin, user)
         has_role = not given.keys().isdisjoint(_Role.__struct_fields__)
-        fields = await _membership(visitor, given) if has_role else None
-        warnings = ending_grants(admin, user)
-        label, link = await invite(admin, user, url, fields)
+        fields = await _membership(visitor, admin, given) if has_role else None
+        label, link, warnings = await invite(admin, user, url, fields)
     warnings += await role_warnings(visitor.kv, admin.trust, user)
     return answer({"user": user, "login": label, "link": link, "rows": _modules(link), "warnings": warnings})
 
 
 async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
-    """``PUT users/NAME``: make a user an adult, a child or a guest. Their logins stay."""
+    """``PUT users/NAME``: make a user an adult, a child or a guest. Their logins stay, unless a visit had ended."""
     from kvagents.web.invitations import set_membership
     from kvnode.cli.trust.access import role_warnings
 
@@ -95,8 +94,9 @@ async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
     async with administering(request, visitor, "kv web invite") as admin:
         if admin.trust.value("user", user) is None:
             raise Problem("not_found", f"no user {user!r}")
-        await set_membership(admin, user, await _membership(visitor, given))
-    return answer({"user": user, "warnings": await role_warnings(visitor.kv, admin.trust, user)})
+        warnings = await set_membership(admin, user, await _membership(visitor, admin, given))
+    warnings += await role_warnings(visitor.kv, admin.trust, user)
+    return answer({"user": user, "warnings": warnings})
 
 
 async def remove(request: web.Request, visitor: Visitor) -> web.Response:
@@ -115,16 +115,15 @@ async def remove(request: web.Request, visitor: Visitor) -> web.Response:
     return answer({"user": user, "remains": await remains_of(visitor.kv, admin.trust, user, login)})
 
 
-async def _membership(visitor: Visitor, given: dict[str, Any]) -> dict[str, Any]:
-    from kvagents.web.invitations import check_rooms, membership
+async def _membership(visitor: Visitor, admin: Admin, given: dict[str, Any]) -> dict[str, Any]:
+    from kvagents.web.invitations import membership, with_private_rooms
 
     try:
         wanted = msgspec.convert(given, _Role)
     except msgspec.ValidationError as error:
         raise Problem("bad_request", f"expected the role adult, child or guest: {error}") from None
     fields = membership(wanted.role, wanted.rooms, wanted.until, entrances=wanted.entrances)
-    await check_rooms(visitor.kv, wanted.rooms)
-    return fields
+    return await with_private_rooms(visitor.kv, admin.trust, fields)
 
 
 @asynccontextmanager

@@ -1,7 +1,7 @@
 """The paths that a guest's rooms stand for.
 
 A guest has no grant, so whatever does not know the devices, such as a broker or an older node, allows them nothing.
-The rooms give a guest nothing that the family may not read or write.
+The rooms give a guest nothing that the family may not read or write, except as :mod:`.private_rooms` has decided.
 """
 
 from __future__ import annotations

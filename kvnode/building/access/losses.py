@@ -12,16 +12,18 @@ from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
+from kvnode.model.device_model import Device, find_devices
 from kvnode.model.effects import AFTER_ANSWERS, Effect, effects_in
 from kvnode.model.household import Consequence, Household, paths_in
 from kvnode.model.point import Point
 from kvnode.security.people import is_service
-from kvnode.security.rights import WRITE, Rights, Rule, grantees_of, rules_in
+from kvnode.security.rights import FAMILY, READ, WRITE, Rights, Rule, Visit, grantees_of, rules_in
 from kvnode.security.statements import GRANT
 from kvnode.security.trustset import TrustSet
 
 from .detours import indirect_writes, rights_in
 from .household import Obstacle, beyond_everyday_use, commands_reached, obstacles
+from .private_rooms import can_use, commands_of, is_for_guests, private_paths
 
 MAX_NAMED: Final = 5
 """The number of devices that the reason of one loss names."""
@@ -166,7 +168,7 @@ class _Search:
     def losses(self, controls: Iterable[_Control]) -> list[Loss]:
         """Return the controls that are refused, and the devices that an old grant covers without their commands."""
         refused = [loss for control in controls if (loss := self._loss_at(control))]
-        return refused if self._is_service else [*refused, *self._readings_only()]
+        return refused if self._is_service else [*self._useless_rooms(), *refused, *self._readings_only()]
 
     def _loss_at(self, control: _Control) -> Loss | None:
         rights = self._rights
@@ -263,6 +265,35 @@ class _Search:
             return f"the rule {_rule_name(obstacle.write.rule)}"
         is_week = self._household.points.point(control.path).kind_name == "week"
         return f"the rule that follows {control.path}" if is_week else f"the group {control.path}"
+
+    def _useless_rooms(self) -> Iterator[Loss]:
+        """Yield the rooms that give a guest nothing, or none of their controls."""
+        visit = self._rights.visit
+        if visit is None:
+            return
+        devices = find_devices(self._household.points)
+        for room in visit.rooms:
+            in_room = [device for device in devices.in_room(room) if device.is_everyday]
+            usual = [device for device in in_room if is_for_guests(device)]
+            controls = [device for device in usual if commands_of(device)]
+            if any(can_use(self._rights, device) for device in controls or in_room):
+                continue
+            if usual:
+                why = "its devices are closed to the family"
+                remedy = self._remedy_for_room(visit, controls or usual)
+            else:
+                why = "it has no device that is for guests"
+                remedy = "move one into it, or choose another room"
+            yield Loss(Path(()), f"use the room {room}", why, remedy)
+
+    def _remedy_for_room(self, visit: Visit, closed: Sequence[Device]) -> str:
+        family = rules_in(self._trust.value(GRANT, FAMILY) or {})
+        if set(private_paths(self._household, family, visit.rooms)) - set(visit.private):
+            return f"invite {self._user} to the room again"
+        patterns = [Pattern.exact(device.path).text for device in closed]
+        modes = (READ, WRITE) if any(map(commands_of, closed)) else (READ,)
+        grants = (shlex.join(["kv", "grant", self._user, mode, *patterns]) for mode in modes)
+        return f"allow it: {' && '.join(grants)}"
 
     def _readings_only(self) -> Iterator[Loss]:
         """A grant from before 1.0 covers only the paths that it matches."""

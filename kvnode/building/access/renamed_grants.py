@@ -10,7 +10,7 @@ from typing import Any
 
 from kvnode.core.path import Path, Pattern, Wildcard
 from kvnode.security.people import is_service
-from kvnode.security.rights import READ, WRITE, Rule, grantees_of, is_excepted, rights_of, rules_in
+from kvnode.security.rights import GUEST, READ, WRITE, Rule, grantees_of, is_excepted, rights_of, rules_in, visit_of
 from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 
@@ -43,6 +43,19 @@ def followed_rules(
             patterns = [*map(Pattern, texts), *patterns]
         rows.append([_texts(patterns), _texts(exceptions), mode, *marks])
     return rows
+
+
+def followed_visits(trust: TrustSet, rewrite: Callable[[str], str]) -> dict[str, dict[str, Any]]:
+    """Return the statements of the guests whose private paths are renamed. Like exceptions, the old ones stay."""
+    followed = {}
+    for name in trust.names(USER):
+        user = trust.value(USER, name) or {}
+        if (visit := visit_of(user)) is not None:
+            renamed = [Pattern(rewrite(Pattern.exact(path).text)).prefix for path in visit.private]
+            private = tuple(dict.fromkeys([*visit.private, *renamed]))
+            if private != visit.private:
+                followed[name] = {**user, GUEST: visit._replace(private=private).value()}
+    return followed
 
 
 def _followed_patterns(rules: list[Rule], patterns: list[Pattern], moves: Moves) -> list[Pattern]:

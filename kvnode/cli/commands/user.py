@@ -59,12 +59,14 @@ async def add(
     configuration and report its status. Use kv grant for the other paths that it reads and writes.
 
     A child or a guest of kv web invite keeps their restrictions. To lift those, give --operator, or --group family as
-    the only group.
+    the only group. A user who joins the group children may not open outer doors and gates; kv web invite --child
+    --entrances allows that.
 
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """
     from kvnode.building.access.agent_rights import agent_rules
     from kvnode.cli.trust.access import read_household, warn_of_losses
+    from kvnode.cli.trust.accounts import refuse_person_as_agent, set_user
     from kvnode.cli.trust.grant_effects import GrantEffects
     from kvnode.security.statements import GRANT, NODE, USER
 
@@ -77,6 +79,8 @@ async def add(
     if agent is not None:
         _warn_of_unknown_kind(kind)
     async with administering(console) as (link, admin):
+        if agent is not None:
+            refuse_person_as_agent(admin.trust, name)
         old = admin.trust.value(USER, name) or {}
         value = _changed_user(old, groups, operator=operator)
         if host is not None:
@@ -87,12 +91,12 @@ async def add(
         with link.limit():
             household = await read_household(link.client)
         effects = GrantEffects(admin.trust, household, name)
-        await admin.change(USER, name, value)
+        warnings = await set_user(admin, name, value)
         if agent is not None:
             await admin.grant(name, agent_rules(kind, own))
     for line in _role_changes(name, old, value):
         complain(line)
-    for warning in effects.of_new_groups():
+    for warning in (*warnings, *effects.of_new_groups()):
         complain(f"warning: {warning}")
     warn_of_losses(admin.trust, household, name)
     console.output().one({"user": name}, lambda: f"{name} is a user; add rights with kv grant")
@@ -100,9 +104,9 @@ async def add(
 
 def _changed_user(old: Mapping[str, Any], groups: tuple[str, ...], *, operator: bool) -> dict[str, Any]:
     """Return a user's statement with other groups."""
-    from kvnode.security.rights import CHILDREN, ENTRANCES, FAMILY, GUEST
+    from kvnode.security.rights import CHILDREN, FAMILY, GUEST
 
-    value = {key: old[key] for key in ("key", "host", ENTRANCES) if key in old}
+    value = {key: old[key] for key in ("key", "host") if key in old}
     if operator:
         value["operator"] = True
     elif groups != (FAMILY,):

@@ -69,6 +69,8 @@ async def role_warnings(client: Client, trust: TrustSet, user: str) -> list[str]
     household = await read_household(client)
     rights = rights_of(trust, user)
     lines = loss_warnings(trust, household, user, SYSTEM.now().timestamp())
+    if not (rights.operator or rights.rules or rights.visit):
+        lines.append(f"{user} has no rights, and sees nothing; give them a role, or use kv grant")
     if rights.is_adult:
         return lines
     access = await read_access(client, trust)

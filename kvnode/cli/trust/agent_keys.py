@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from kvnode.building.access.agent_rights import agent_rules
 from kvnode.cli.errors import Exit, reported
+from kvnode.cli.trust.accounts import refuse_person_as_agent, set_user
 from kvnode.cli.trust.admin import Admin
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
@@ -70,9 +71,12 @@ async def add_user(
 ) -> None:
     """Sign the user of one host's instance, as a member of the agent's group and of `groups`."""
     group = group_of(kind, name)
+    user = f"{group}-{host}".replace(".", "-")
+    for grantee in (group, user):
+        refuse_person_as_agent(admin.trust, grantee)
     await admin.grant(group, agent_rules(kind, name or host))
     value = {"groups": [group, *groups], "key": key, "host": host, "operator": operator}
-    await admin.change(USER, f"{group}-{host}".replace(".", "-"), value)
+    await set_user(admin, user, value)
 
 
 def _keep(folder: FilePath, key: PrivateKey, trust: TrustSet) -> None:

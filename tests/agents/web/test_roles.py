@@ -84,7 +84,7 @@ def people(node, tmp_path_factory):
         made = People(web, Admin(node))
         made.admin.save_key(folder)
         made.invite("adult")
-        made.invite("child", role="child")
+        made.invite("child", role="child", entrances=True)
         made.invite_guest("guest")
         yield made
 
@@ -125,7 +125,7 @@ def test_a_write_is_judged_by_what_its_point_is(people, node, path, value, allow
 
 
 def test_a_child_that_may_not_open_the_house_can_still_lock_it(people):
-    people.invite("small", role="child", entrances=False)
+    people.invite("small", role="child")
     for body, unlocking in ((None, 403), ({"role": "child"}, 403), ({"role": "child", "entrances": True}, 200)):
         if body is not None:
             assert people.ask("owner", "PUT", "users/small", body).status == 200

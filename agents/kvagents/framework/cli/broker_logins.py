@@ -16,6 +16,7 @@ from kvnode.service.compose import host_name
 
 if TYPE_CHECKING:
     from kvnode.cli.trust.admin import Admin
+    from kvnode.security.trustset import TrustSet
 
 _PORT: Final = 1883
 LOOPBACK: Final = "127.0.0.1"
@@ -79,8 +80,22 @@ async def login_policies(client: Client) -> dict[str, LoginPolicy]:
     return {}
 
 
-async def _usable_name(client: Client, program: str, user: str | None) -> str:
-    """Return a name under which the brokers admit a user of the cluster. Raises Refused."""
+def _other_holder(trust: TrustSet, name: str, *, is_for_a_phone: bool) -> str | None:
+    """Say whose a name is, if a program's login must not get its rights."""
+    from kvnode.security.people import Holder, holder_of, is_own_program, namesake_of
+
+    namesake = namesake_of(trust, name)
+    holder = holder_of(trust, namesake)
+    if holder is Holder.GROUP:
+        return f"{name} is the name of a group"
+    if is_own_program(trust, namesake):
+        return f"{namesake} is the account of an agent or a server"
+    is_own_phone = is_for_a_phone and namesake == name
+    return f"{namesake} is a person's account" if holder is Holder.PERSON and not is_own_phone else None
+
+
+async def _usable_name(client: Client, trust: TrustSet, program: str, user: str | None, *, is_for_a_phone: bool) -> str:
+    """Return a name that is no one else's, and under which the brokers admit a user of the cluster. Raises Refused."""
     policies = await login_policies(client)
     here = policies.get(client.node, LoginPolicy())
     how = f"kv mqtt user add {user or program} --users FILE"
@@ -89,8 +104,12 @@ async def _usable_name(client: Client, program: str, user: str | None) -> str:
     taken = {name for policy in policies.values() for name in policy.names}
     if user in taken:
         raise refused("bad_request", f"{user} is in a broker's password file; choose another name, or use {how}")
-    names = chain([user or program], (f"{program}-{number}" for number in count(2)))
-    return next(name for name in names if name not in taken)
+    if user:
+        if holder := _other_holder(trust, user, is_for_a_phone=is_for_a_phone):
+            raise refused("bad_request", f"{holder}; choose another name for the login of {program}")
+        return user
+    names = chain([program], (f"{program}-{number}" for number in count(2)))
+    return next(name for name in names if name not in taken and not _other_holder(trust, name, is_for_a_phone=False))
 
 
 async def make_login(
@@ -100,19 +119,22 @@ async def make_login(
 
     Home Assistant gets the whole tree instead, except ``agent`` and ``@``, unless its user has rights already.
 
-    Without `user`, the login is named after the program. Raises Refused if the broker would not admit it.
+    Without `user`, the login is named after the program. Raises Refused if the broker would not admit it, or if `user`
+    is a person. Only OwnTracks, which runs on a person's own phone, may share their account.
     """
+    from kvnode.cli.trust.accounts import set_user
     from kvnode.security.logins import new_token
     from kvnode.security.statements import GRANT, LOGIN, USER
 
-    user = await _usable_name(client, program, user)
+    is_for_a_phone = program == "owntracks" and not more
+    user = await _usable_name(client, admin.trust, program, user, is_for_a_phone=is_for_a_phone)
     topics = PROGRAMS[program].topics
     own_patterns = [Pattern.below(Path(("mqtt", *topic.format(user=user).split("/")))).text for topic in topics or ()]
     rule = (["#"], ["agent.#"]) if topics is None else ([*own_patterns, *more], [])
     async with client.tree(BROKERS) as rows:
         statuses = {row.path: row.value async for row in rows}
     if admin.trust.value(USER, user) is None:
-        await admin.change(USER, user, {})
+        await set_user(admin, user, {})
     rules = [[*rule, mode] for mode in ("read", "write")]
     granted = (admin.trust.value(GRANT, user) or {}).get("rules", ())
     is_narrowed = bool(granted) and any(wanted not in granted for wanted in rules)

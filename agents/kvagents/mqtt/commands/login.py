@@ -24,7 +24,7 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     """Make a broker login for PROGRAM, and print the settings to enter there.
 
     PROGRAM is zigbee2mqtt, zwave, tasmota, shelly, owntracks or homeassistant. Each call makes another password, and
-    the earlier ones stay valid.
+    the earlier ones stay valid. Only owntracks may use a person's account.
 
     The login for homeassistant may read and write the whole tree, except for agent and the system tree @. It can
     therefore switch every device, including locks and doors. If its user has rights already, they stay as they are.
