@@ -20,11 +20,10 @@ import msgspec
 from kvnode.core.path import Path, PathError
 from kvnode.data.subtrees import ABOUT
 from kvnode.model.about import MARKS
-from kvnode.model.applied import RECORD
 from kvnode.model.kinds import device_types
 
 AGENTS: Final = Path(("agent",))
-PROTECTIONS: Final = RECORD / ("protections",)
+PROTECTIONS: Final = Path(("@", "house", "protections"))
 _ENTRANCE: Final = "entrance"
 _ADDRESSES: Final = {"mqtt": ("command_topic", "field"), "knx": ("address",), "hass": ("entity", "part", "attribute")}
 """By kind of agent, the attributes that identify a device without an id. The first is required."""
