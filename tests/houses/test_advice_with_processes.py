@@ -468,3 +468,26 @@ def test_unconnected_values_are_adopted(real_house: RealHouse, owner: Reader) ->
             real_house.until("home.binary_sensor.key", False)
             portal.call(hass.change, "binary_sensor.key", "on")
             real_house.until("home.input_boolean.away", True)
+
+
+def test_a_guest_gets_something_in_each_room(real_house: RealHouse, owner: Reader) -> None:
+    house = """
+agents: {mqtt: {}}
+values:
+  home.flat.lamp: {kind: switch, area: Flat}
+  home.hall.camera: {kind: motion, area: Hall, mqtt: {topic: z/camera}}
+  home.person: {kind: presence, type: person, area: Shed}
+"""
+    real_house.write(house)
+    invite = "kv web invite tom --room Flat --room Hall --room Shed --until 2d"
+    with real_house.up("--compact"):
+        owner.types(invite)
+        for mode in ("read", "write"):
+            owner.types(f"kv grant family {mode} 'home.#' --except home.flat --except home.hall.camera")
+        owner.reads("invite tom to the room again", "doctor")
+        owner.types(invite)
+        owner.types(owner.reads("allow it: (kv grant .*)", "doctor")[1])
+        owner.reads("move one into it, or choose another room", "doctor")
+        real_house.write(house + "  home.fan: {kind: switch, area: Shed}\n")
+        real_house.apply()
+        owner.misses("cannot use the room", "doctor")

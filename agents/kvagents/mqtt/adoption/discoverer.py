@@ -14,6 +14,7 @@ import anyio.to_thread
 from kvagents.framework import Config, Failed, Link, value_at, values_below
 from kvagents.framework.toolbox.adoption import MOST_LISTED, USUAL_DEST, element_of, tell_offers
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
+from kvagents.framework.tree.reads import reading_at
 from kvagents.mqtt.adopted import Shared
 from kvagents.mqtt.catch_up import send_questions
 from kvagents.mqtt.config import AdoptionRequest, Discovery, requests_in
@@ -24,6 +25,7 @@ from kvagents.mqtt.tree.paths import path_of, topic_of
 from kvnode.client import ABSENT, Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
+from kvnode.model.about import MARKS
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 
 if TYPE_CHECKING:
@@ -350,7 +352,11 @@ class _Discoverer:
         """Write the areas of new devices. The right for that may be signed only after the adoption."""
         for path, value in list(self._areas.items()):
             try:
-                await self._link.kv.set(path, value, expect=ABSENT)
+                old = await reading_at(self._link.kv, path)
+                if old is None:
+                    await self._link.kv.set(path, value, expect=ABSENT)
+                elif isinstance(old.value, dict) and old.value.keys() <= set(MARKS):  # they have just returned
+                    await self._link.kv.set(path, value | old.value, expect=old)
             except KvError as error:
                 self._log(path, f"the area was not set: {error}")
                 if error.code == "denied":
