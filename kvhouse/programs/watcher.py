@@ -6,6 +6,7 @@ The same program writes the host's health report.
 from __future__ import annotations
 
 import hashlib
+import math
 import os
 import signal
 from collections.abc import Collection, Mapping
@@ -20,14 +21,14 @@ from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.host.lineup import WATCHER, Watched
 from kvhouse.upkeep.health import LOOK_S, HealthReporter
 from kvhouse.upkeep.removal import removal_error
-from kvnode.client import Change, Client, Reading, Uptodate, connect
+from kvnode.client import Change, Client, KvError, Reading, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord
 from kvnode.data.subtrees import ABOUT
 from kvnode.model.applied import RECORD
 
 QUIET_S: Final = 0.2
-"""Changes that come within this time wake the supervisor once."""
+"""The first change wakes the supervisor at once. Further ones within this time wake it once more."""
 RETRY_S: Final = 20.0
 _WIRING: Final = frozenset({"type", "entrance", "contacts", "members"})
 """The annotations that make an agent read or write further values, as for a door."""
@@ -46,20 +47,39 @@ def _is_watched(entry: Reading | Change) -> bool:
     return entry.path == RECORD or entry.path[0] == "agent"
 
 
-def launch(socket: str, seen: str, supervisor: int, watched: Mapping[str, Any]) -> Launch:
+def launch(
+    socket: str, seen: str, supervisor: int, watched: Mapping[str, Any], unadmitted: Collection[str] = ()
+) -> Launch:
     """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on.
 
-    If that is empty, the supervisor waits for something else, and is woken now and then.
+    It is also woken when one of the `unadmitted` agents gets its rights.
     """
-    return Launch(WATCHER, "warning", partial(_serve, socket, seen, supervisor, msgspec.convert(watched, Watched)))
+    serve = partial(_serve, socket, seen, supervisor, msgspec.convert(watched, Watched), unadmitted)
+    return Launch(WATCHER, "warning", serve)
 
 
-async def _serve(socket: str, seen: str, supervisor: int, watched: Watched) -> None:
+async def _serve(socket: str, seen: str, supervisor: int, watched: Watched, unadmitted: Collection[str]) -> None:
     async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
         tasks.start_soon(HealthReporter(client, socket, watched).run)
         tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], supervisor)
         tasks.start_soon(_watch_removal, client, watched, supervisor)
+        for agent in unadmitted:
+            tasks.start_soon(_watch_admission, client, agent, supervisor)
         await _watch(client, seen, supervisor)
+
+
+async def _watch_admission(client: Client, agent: str, supervisor: int) -> None:
+    """Wake the supervisor when an agent has got its rights."""
+    from kvhouse.upkeep.signing import wait_for_rights
+
+    while True:
+        try:
+            await wait_for_rights(client, [agent], math.inf)
+        except KvError:
+            await anyio.sleep(QUIET_S)
+        else:
+            os.kill(supervisor, signal.SIGUSR1)
+            return
 
 
 async def _watch_removal(client: Client, watched: Watched, supervisor: int) -> None:
@@ -82,9 +102,6 @@ async def _wait_for_files(missing: Collection[str], supervisor: int) -> None:
 
 
 async def _watch(client: Client, seen: str, supervisor: int) -> None:
-    while not seen:
-        await anyio.sleep(RETRY_S)
-        os.kill(supervisor, signal.SIGUSR1)
     entries: dict[Path, Change] = {}
     is_complete = False
     async with client.follow(["agent.#", f"{ABOUT}.#", str(RECORD)]) as stream:
@@ -96,5 +113,5 @@ async def _watch(client: Client, seen: str, supervisor: int) -> None:
                 elif isinstance(item, Change):
                     entries[item.path] = item
             if is_complete and fingerprint(entries) != seen:
-                await anyio.sleep(QUIET_S)
                 os.kill(supervisor, signal.SIGUSR1)
+                await anyio.sleep(QUIET_S)
