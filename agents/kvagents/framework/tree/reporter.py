@@ -253,7 +253,10 @@ class Reporter(Report):
             if point is not None and point not in self.points.sources:  # kv apply removes both the point and its grant
                 log.info("cannot withdraw a removed point without its grant", extra={"path": str(point)})
                 continue
-            log.warning("the node refuses a report: %s", error, extra={"path": str(path)})
+            # A new point's right is signed a moment after its entry. If it stays away, that opens an error.
+            is_awaited = point is not None and error.code == "denied"
+            level = logging.DEBUG if is_awaited else logging.WARNING
+            log.log(level, "the node refuses a report: %s", error, extra={"path": str(path)})
             if point is not None:
                 self.points.refused(point)
 
