@@ -33,6 +33,7 @@ paths:
         - $ref: "#/components/parameters/ack"
         - $ref: "#/components/parameters/author"
         - {name: ttl, in: query, description: "Delete the value after this time, such as 30s.", schema: {type: string}}
+        - {name: raw, in: query, description: "Write even at a device's path, or beyond a helper's limits.", schema: {type: boolean}}
         - {name: if_changed, in: query, description: "Skip the write if the value is the same.", schema: {type: boolean}}
       requestBody:
         required: true
@@ -68,7 +69,7 @@ paths:
         - $ref: "#/components/parameters/depth"
         - $ref: "#/components/parameters/limit"
         - {name: keys, in: query, description: "Leave out the values.", schema: {type: boolean}}
-        - {name: after, in: query, description: "The `next` of the previous page.", schema: {type: string}}
+        - {name: after, in: query, description: "The `next` of the previous page, within five minutes. All pages then show one moment.", schema: {type: string}}
       responses:
         "200":
           description: One page.
@@ -922,7 +923,6 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         dot: {$ref: "#/components/schemas/Dot"}
         unchanged: {type: boolean}
-        warning: {type: string, description: Says that the path belongs to a device and that nothing was switched.}
         undo: {$ref: "#/components/schemas/UndoSteps"}
     Write:
       type: object
@@ -931,6 +931,7 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         value: {$ref: "#/components/schemas/Value"}
         delete: {const: true}
+        raw: {type: boolean, description: As for a single write.}
         expect: {type: array, items: {$ref: "#/components/schemas/Dot"}, description: An empty list expects no value.}
     Batch:
       type: object

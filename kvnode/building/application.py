@@ -17,8 +17,8 @@ class Building:
 
     def __init__(self, driver: Driver) -> None:
         self.access: Final = HouseholdPolicy(driver)
-        self.writes: Final = HouseWriteCheck(driver.replica.state)
-        driver.on_system_notify(self.writes.on_system_changes)
+        self.writes: Final = HouseWriteCheck(driver.replica.state, self.access.devices)
+        driver.on_notify(self.writes.points.on_changes)
         self.health: Final = HouseHealth(driver)
         if driver.replica.state.view is None:
             ProtectionKeeper(driver)

@@ -337,19 +337,13 @@ class Client:
         `idempotent` lets the client resend the write after a broken connection. `expect` alone does not make that safe:
         the next node may not know of the first attempt, and then both are kept.
 
-        To switch a device, use :meth:`command`. If you write a device's reading with `set`, a warning is logged, and
-        its agent writes the true reading again. `raw` prevents both.
+        To switch a device, use :meth:`command`. The node refuses a value at a device's path (``read_only``), and one
+        that does not fit a helper (``bad_value``). With `raw`, it stores them all the same.
 
         Raises CasFailed, Refused, Unavailable, or AckTimeout (the value was written).
         """
-        op = op_of(Put(path, value, expected(expect), milliseconds(expiry), if_changed=if_changed, ttl=ttl))
-        answer = await self._submit([op], ack, timeout, author, again=idempotent)
-        written = written_of(answer)[0]
-        if answer.is_reading and not raw:
-            from .stray_writes import review
-
-            await review(self, path_of(path), value, written, author or self._author)
-        return written
+        put = Put(path, value, expected(expect), milliseconds(expiry), if_changed=if_changed, ttl=ttl, raw=raw)
+        return (await self._write([op_of(put)], ack, timeout, author, again=idempotent))[0]
 
     async def delete(
         self,
@@ -425,11 +419,6 @@ class Client:
     async def _write(
         self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool, run: str = ""
     ) -> list[Written]:
-        return written_of(await self._submit(ops, ack, timeout_s, author, again=again, run=run))
-
-    async def _submit(
-        self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool, run: str = ""
-    ) -> p.Wrote:
         timeout_ms = max(int(timeout_s * 1000), 0)
         level, lazy = wire_level(ack)
         request = p.Batch(self._session.next_id(), tuple(ops), level, timeout_ms, author, lazy)
@@ -438,7 +427,7 @@ class Client:
             raise unexpected(answer)
         if self._on_written is not None:
             self._on_written(ops)
-        return answer
+        return written_of(answer)
 
     # -- built on compare-and-set and watches -----------------------------------------------------------------
 
@@ -561,20 +550,21 @@ class Client:
         from .entries import ONLY_STORED, may_lack_devices
         from .outcomes import command_group, outcomes
         from .points import command_path, fitted, group_writes, load_commanded
-        from .undeclared import await_declaration
+        from .undeclared import once_declared
 
-        with time_limit(timeout):
-            is_catching_up = await may_lack_devices(self)
+        async def command() -> Result:
             points, where = await load_commanded(self, path_of(path), value)
-            if where not in points.sources and await await_declaration(self, where, timeout):
-                points, where = await load_commanded(self, path_of(path), value)
             if (writes := group_writes(points, where, value, ttl)) is not None:
                 return await command_group(self, points, writes, timeout, author)
-            value = fitted(points, where, value)
-            written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
+            target = command_path(where, points.sources.get(where))
+            written = await self.set(target, fitted(points, where, value), ttl=ttl, author=author)
             if is_catching_up and not points.is_point(where):
                 return Result(Outcome.SENT, ONLY_STORED)
             return (await outcomes(self, points, {where: written.dot}, timeout))[where]
+
+        with time_limit(timeout):
+            is_catching_up = await may_lack_devices(self)
+            return await once_declared(self, path_of(path), timeout, command)
 
     async def hold(
         self,

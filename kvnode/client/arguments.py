@@ -132,7 +132,7 @@ def op_of(write: Put | Del) -> p.Op:
     expect = None if write.expect is None else _dots(write.expect)
     if isinstance(write, Del):
         return p.Op(path, None, expect)
-    return p.Op(path, packed(write.value), expect, write.expiry, _ttl_ms(write), write.if_changed)
+    return p.Op(path, packed(write.value), expect, write.expiry, _ttl_ms(write), write.if_changed, not write.raw)
 
 
 def _ttl_ms(write: Put) -> int | None:

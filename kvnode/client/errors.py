@@ -18,7 +18,7 @@ ProtocolError       ``protocol_error``   the other side is not a node, or speaks
 Refused             any other            the node refused: ``too_large``, ``reserved``, ``bad_value``, ``bad_path``,
                                          ``bad_request``, ``limit``, ``still_linked``, ``internal`` ...;
                                          ``no_history``, ``ambiguous``: no version, or no single one, to restore;
-                                         ``read_only``: the point takes no commands;
+                                         ``read_only``: the point takes no commands, or no plain write;
                                          ``too_old``: it does not know this request yet
 =================== ==================== ==================================================================
 """

@@ -15,7 +15,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
 from kvnode.data.subtrees import ABOUT, SOURCES
-from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, names_an_end
+from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, is_for_door
 from kvnode.model.device_model.functions import whole_of
 from kvnode.model.device_model.model import Device
 from kvnode.model.groups import Group, Member, reading_of
@@ -228,7 +228,7 @@ async def load_commanded(client: Entries, path: Path, value: Any = None) -> tupl
     that is disabled.
     """
     points = await load_meaning(client, path)
-    if path in points.sources and points.sources[path].kind in RELAY_KINDS and names_an_end(value):
+    if path in points.sources and points.sources[path].kind in RELAY_KINDS and is_for_door(value):
         await load_subtree(client, points, SOURCES / path / (POSITION,), 0)
     mode = await _mode_for(client, points, path)
     meant = points.commanded(path, value, mode)

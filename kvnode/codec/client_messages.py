@@ -110,7 +110,8 @@ class Op(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     `value` is one encoded value, or None to delete. `expect` holds the live dots that were read (empty for "no value"),
     or None to write unconditionally. `expiry` is in milliseconds since 1970 UTC. `ttl_ms` makes the value a lease held
-    by the node. `if_changed` skips the write if this is already the only value.
+    by the node. `if_changed` skips the write if this is already the only value. A `checked` value is refused at the
+    path of a device, and must fit a helper.
     """
 
     path: Elements
@@ -119,6 +120,7 @@ class Op(msgspec.Struct, frozen=True, array_like=True, gc=False):
     expiry: int | None = None
     ttl_ms: int | None = None
     if_changed: bool = False
+    checked: bool = False
 
 
 class Batch(Message, frozen=True, array_like=True, tag=67):
@@ -372,13 +374,13 @@ class Wrote(Message, frozen=True, array_like=True, tag=97):
     """The dot and stamp of each write in the batch.
 
     `unchanged` lists the indexes of skipped writes. Their dots are those of the earlier writes of the same value.
-    `is_reading` marks a single write to a path that may show the reading of a device.
     """
 
     id: int
     writes: tuple[tuple[str, int, int], ...]
     unchanged: tuple[int, ...] = ()
     is_reading: bool = False
+    """Unused. Release 1.0.0 reads this place, so a new field must come after it."""
 
 
 class Done(Message, frozen=True, array_like=True, tag=98):

@@ -174,9 +174,12 @@ class Domain:
         if isinstance(value, (int, float)) and not isinstance(value, bool):
             return value
         expected = f"a number in {self.unit}" if self.unit else "a number"
+        is_cover = self.kind is not None and self.kind.name == "cover"
+        if is_cover and word_of(value) is not None:
+            expected = f"open, closed or {expected}"
         if not isinstance(value, str):
             raise _misfit(expected, value)
-        if self.kind is not None and self.kind.name == "cover" and value.strip().lower() in _ENDS:
+        if is_cover and value.strip().lower() in _ENDS:
             return _ENDS[value.strip().lower()]
         number, unit = quantity(value) or (None, None)
         if number is not None and unit in (None, self.unit):

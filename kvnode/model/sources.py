@@ -22,6 +22,8 @@ from kvnode.data.subtrees import SOURCES
 T = TypeVar("T")
 
 STATUS: Final = Path(("@", "status", "agent"))
+SIMULATED: Final = "simulated"
+"""The field of a status that marks a stand-in, whose inputs people set themselves."""
 MISSED: Final = 2.5
 """An agent counts as lost when its status is older than this many reporting intervals."""
 SILENT_S: Final = 25 * 3600.0

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
-    from kvnode.codec.client_messages import Batch, SendEvent
+    from kvnode.codec.client_messages import Batch, Op, SendEvent
     from kvnode.core.change import Change
     from kvnode.core.effects import Notify
     from kvnode.data.checking.budget import Budget
@@ -59,9 +59,10 @@ class WriteCheck(Protocol):
 
     def check(
         self,
-        changes: Sequence[Change],
+        changes: list[Change],
         author: str,
         *,
+        ops: Sequence[Op],
         rights: Rights,
         mono: int,
         work: Budget,
@@ -69,12 +70,10 @@ class WriteCheck(Protocol):
     ) -> None:
         """Raise RequestError or RefusedError to refuse a batch that arrived at `mono`.
 
+        `changes` were made of `ops`. The check may replace one by the form in which its path stores that value.
         A costly check subtracts its steps from `work`. The client is paused when that is used up.
         `as_read` turns an addition to a counter into a write of its total, and returns any other change as it is.
         """
-
-    def is_reading(self, key: bytes) -> bool:
-        """Return True if the path with this key may show the reading of a device. It is asked for each batch."""
 
 
 class HealthContributor(Protocol):

@@ -46,7 +46,6 @@ class PendingWrite:
         "error",
         "group",
         "id",
-        "is_reading",
         "level",
         "requested",
         "wrote",
@@ -59,7 +58,6 @@ class PendingWrite:
         self.changes = changes
         self.requested = _ALL
         """The changes that the client has asked for, if the node has added others."""
-        self.is_reading = False
         """True if the first change goes to a path that may show the reading of a device."""
         self.level = level
         self.due = due

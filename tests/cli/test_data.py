@@ -176,7 +176,7 @@ def test_a_misspelt_option_is_no_value(kv: Kv, fake: FakeClient, option: str) ->
 
 
 def _options(**changes: object) -> dict[str, object]:
-    return {"ack": "disk", "timeout": 5.0, "expect": None, "ttl": None, "if_changed": False, "raw": True} | changes
+    return {"ack": "disk", "timeout": 5.0, "expect": None, "ttl": None, "if_changed": False, "raw": False} | changes
 
 
 def test_a_name_has_one_spelling(kv: Kv, fake: FakeClient) -> None:

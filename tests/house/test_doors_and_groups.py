@@ -57,18 +57,18 @@ def services(index: Points) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("values", "relay"),
+    "values",
     [
-        (DOOR, "home.west.relay"),
-        ((*DOOR, LAMP), "home.west.relay"),
-        ([line.replace("switch", "button") for line in DOOR], "home.west.relay"),
-        ((f"home.west: {{type: door, contacts: [home.reed], {RELAY}}}", f"home.reed: {CONTACT}"), "home.west"),
+        DOOR,
+        (*DOOR, LAMP),
+        [line.replace("switch", "button") for line in DOOR],
+        (f"home.west: {{type: door, contacts: [home.reed], {RELAY}}}", f"home.reed: {CONTACT}"),
     ],
 )
-def test_a_relay_and_a_contact_are_a_garage_door_everywhere(values: tuple[str, ...], relay: str) -> None:
+def test_a_relay_and_a_contact_are_a_garage_door_everywhere(values: tuple[str, ...]) -> None:
     index = points(*values)
     assert {index.commanded(P("home.west"), end) for end in (0, 100, "open", "Closed")} == {P("home.west.position")}
-    assert index.commanded(P("home.west"), True) == P(relay)
+    assert index.commanded(P("home.west"), True) == P("home.west.position")
     assert set(services(index)) - {"Lightbulb"} == {"GarageDoorOpener", "ContactSensor"}
     cover = entities(index)["kv_home.west.position"]
     assert (cover["p"], cover["dev_cla"], "set_pos_t" in cover) == ("cover", "garage", False)

@@ -6,7 +6,6 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from kvagents.web import stray_writes
 from kvagents.web.arguments import (
     MAX_PAGE,
     ack_of,
@@ -25,7 +24,7 @@ from kvagents.web.arguments import (
 )
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
-from kvnode.client import Del, Put, Written
+from kvnode.client import Del, Put
 from kvnode.client.rows import details_row, reading_row, written_row
 from kvnode.client.streams import split_after
 from kvnode.core.path import Path, Pattern, typed
@@ -53,10 +52,9 @@ async def put(request: web.Request, visitor: Visitor) -> web.Response:
         ttl=duration_of(request, "ttl"),
         if_changed=flag_of(request, "if_changed"),
         author=request.query.get("author"),
-        raw=True,
+        raw=flag_of(request, "raw"),
     )
-    warnings = await stray_writes.review(visitor.kv, {path: (value, written)})
-    return answer(_row(path, written, warnings), headers={"ETag": f'"{written.dot}"'})
+    return answer(written_row(path, written), headers={"ETag": f'"{written.dot}"'})
 
 
 async def delete(request: web.Request, visitor: Visitor) -> web.Response:
@@ -65,11 +63,6 @@ async def delete(request: web.Request, visitor: Visitor) -> web.Response:
     visitor.count_write()
     written = await visitor.kv.delete(path, ack=ack, expect=expect, author=request.query.get("author"))
     return answer(written_row(path, written))
-
-
-def _row(path: Path, written: Written, warnings: dict[Path, str]) -> dict[str, Any]:
-    row = written_row(path, written)
-    return row | {"warning": warnings[path]} if path in warnings else row
 
 
 async def select(request: web.Request, visitor: Visitor) -> web.Response:
@@ -108,9 +101,7 @@ async def batch(request: web.Request, visitor: Visitor) -> web.Response:
     ops = await writes_from((await object_in(request)).get("writes"))
     visitor.count_write()
     done = await visitor.kv.batch(ops, ack=ack_of(request), author=request.query.get("author"))
-    puts = {Path(op.path): (op.value, w) for op, w in zip(ops, done, strict=True) if isinstance(op, Put)}
-    warnings = await stray_writes.review(visitor.kv, puts)
-    return answer({"written": [_row(Path(op.path), w, warnings) for op, w in zip(ops, done, strict=True)]})
+    return answer({"written": [written_row(Path(op.path), written) for op, written in zip(ops, done, strict=True)]})
 
 
 async def writes_from(writes: Any) -> list[Put | Del]:
@@ -129,4 +120,6 @@ async def _op(write: Any) -> Put | Del:
     if dots is not None and not isinstance(dots, list):
         raise Problem("bad_request", "expect must be a list of dots; an empty one means no value")
     expect: Any = None if dots is None else dots_of(dots)
-    return Put(path, await value_from(write["value"]), expect) if "value" in write else Del(path, expect)
+    if "value" not in write:
+        return Del(path, expect)
+    return Put(path, await value_from(write["value"]), expect, raw=write.get("raw") is True)

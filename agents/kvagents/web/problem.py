@@ -29,6 +29,7 @@ STATUS: Final[Mapping[str, int]] = {
     "expired": 409,
     "too_late": 409,
     "read_only": 409,
+    "undeclared": 409,
     "not_carried_out": 409,
     "snapshot_gone": 410,
     "cas_failed": 412,

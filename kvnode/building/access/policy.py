@@ -32,15 +32,15 @@ class HouseholdPolicy:
 
     def __init__(self, driver: Driver) -> None:
         self._driver: Final = driver
-        self._devices: Final = DeviceIndex(driver.replica.tree)
+        self.devices: Final = DeviceIndex(driver.replica.tree)
 
     def effective_rights(self, granted: Rights) -> Rights:
         """Apply the rules to the devices, and add those in a guest's rooms."""
-        return with_rooms(granted, lambda: self._devices.household)
+        return with_rooms(granted, lambda: self.devices.household)
 
     def update(self, changes: Sequence[Notify]) -> bool:
         """Follow the descriptions of the devices. Return True if one has changed."""
-        return self._devices.update(changes)
+        return self.devices.update(changes)
 
     def changes_view(self, rights: Rights, changes: Sequence[Notify]) -> bool:
         """Return True for a guest, and if devices rather than paths decide on something that the user reads."""
@@ -48,7 +48,7 @@ class HouseholdPolicy:
             return False
         if rights.visit is not None or rights.has_read_by_device:
             return True
-        household = self._devices.household
+        household = self.devices.household
         renewed = DeviceRights(rights, lambda: household)
         for entry in (Path.from_key(change.key) for change in changes):
             if entry[:2] in DESCRIPTIONS:
@@ -67,11 +67,11 @@ class HouseholdPolicy:
 
     def encoder_for(self, rights: Callable[[], Rights], whole: RowEncoder) -> RowEncoder:
         """Return an encoder that cuts the statuses of agents down."""
-        return ExcerptEncoder(self._driver, whole, rights, self._devices)
+        return ExcerptEncoder(self._driver, whole, rights, self.devices)
 
     def check(self, rights: Rights, request: Batch | SendEvent) -> None:
         """Raise RequestError for a write or an event that is beyond the user's role in the household."""
-        is_guarded = rights.depends_on_devices and not self._devices.household.is_empty
+        is_guarded = rights.depends_on_devices and not self.devices.household.is_empty
         if isinstance(request, SendEvent):
             if is_guarded and request.path[:1] != ("@",):
                 self._check_devices(rights, {request.path: request.value})
@@ -84,7 +84,7 @@ class HouseholdPolicy:
     def may_write(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
         """Judge a write of an unknown value by the worst that it could do."""
         is_guarded = rights.depends_on_devices and (path[:1] != ("@",) or path[:2] == INBOX)
-        return not is_guarded or forbidden(self._devices, rights, {path: None}) is None
+        return not is_guarded or forbidden(self.devices, rights, {path: None}) is None
 
     def may_answer(self, rights: Rights, question: tuple[str | int, ...], action: str) -> bool:
         """Judge an answer by what it sets. The owner has given an adult the channel, so they need no grant on it."""
@@ -92,14 +92,14 @@ class HouseholdPolicy:
             return True
         if rights.is_child and not rights.may(question, WRITE):
             return False
-        return refusal_of_answer(self._devices, rights, checked_path(question), {ANSWER: action}) is None
+        return refusal_of_answer(self.devices, rights, checked_path(question), {ANSWER: action}) is None
 
     def signed(self, author: str, user: str, rights: Rights, trust: TrustSet) -> str:
         """Replace an author that poses as someone else, and mark those of programs and children."""
         return signed(author, user, rights, trust)
 
     def _check_devices(self, rights: Rights, writes: Mapping[tuple[str | int, ...], bytes | None]) -> None:
-        if (what := forbidden(self._devices, rights, writes)) is not None:
+        if (what := forbidden(self.devices, rights, writes)) is not None:
             raise denied(what)
 
 

@@ -135,9 +135,7 @@ async def resolve(
             if remove:
                 written = await link.client.delete(path, ack=ack, timeout=link.timeout_s, expect=reading.dots)
             else:
-                written = await link.client.set(
-                    path, wanted, ack=ack, timeout=link.timeout_s, expect=reading.dots, raw=True
-                )
+                written = await link.client.set(path, wanted, ack=ack, timeout=link.timeout_s, expect=reading.dots)
     said = "deleted" if remove else f"= {short_value(wanted)}"
     out.one(written_row(path, written), lambda: f"{path} {said}  ({written.dot})")
 

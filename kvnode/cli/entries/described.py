@@ -20,24 +20,6 @@ async def may_be_point(link: CommandSession, path: Path) -> bool:
     return await has_sources(link, top) or await _has_entries(link, ABOUT, top)
 
 
-async def await_device(link: CommandSession, path: Path) -> None:
-    """Wait if `path` is that of a device that its agent has yet to declare. Raises Refused if it does not."""
-    from kvnode.client import Refused
-
-    if path[:1] in (("@",), ("agent",)):
-        return
-    try:
-        with link.limit():
-            has_agents = bool(await link.client.children(Path(("agent",)), limit=1))
-    except Refused:
-        return
-    if has_agents and not await has_sources(link, path):
-        from kvnode.client.undeclared import await_declaration
-
-        with link.limit(link.timeout_s):
-            await await_declaration(link.client, path, link.timeout_s)
-
-
 async def may_be_group(link: CommandSession, path: Path) -> bool:
     """Return False unless the description of `path` or of its parent lists members."""
     from kvnode.client import NotFound, Refused

@@ -54,5 +54,5 @@ class LoadedCounters:
                 writes |= dict.fromkeys(wanted)
             else:
                 writes |= {path: Del(path) for path in stored}
-                writes |= {path: Put(path, amount) for path, amount in wanted.items()}
+                writes |= {path: Put(path, amount, raw=True) for path, amount in wanted.items()}
         return writes

@@ -146,7 +146,8 @@ class Loader:
             if present is not None and self._keeps(present):
                 del items[path]
             else:
-                planned[path] = _put(items[path])
+                is_restored = is_saved and self._importer is None
+                planned[path] = _put(items[path], raw=is_restored or path in self._fillers)
         self._fillers.clear()
         planned |= await self._counters.writes(self._link, items)
         writes = {path: write for path, write in planned.items() if write is not None}
@@ -236,10 +237,10 @@ async def await_saved(link: CommandSession, ack: str) -> None:
             store = (await link.client.status())["store"]
 
 
-def _put(item: Item) -> Put:
+def _put(item: Item, *, raw: bool) -> Put:
     from kvnode.client import Put
 
-    return Put(item.path, item.value, expiry=item.expiry, ttl_ms=item.ttl_ms)
+    return Put(item.path, item.value, expiry=item.expiry, ttl_ms=item.ttl_ms, raw=raw)
 
 
 def _is_same(reading: Reading, item: Item) -> bool:

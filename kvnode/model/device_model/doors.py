@@ -31,7 +31,8 @@ RELAY_KINDS: Final = ("switch", "button", None)
 DEFAULT_TRAVEL_S: Final = 30.0
 MAX_CONTACTS: Final = 2
 _ENDS: Final = ("open", "closed", "close", "0", "100")
-_FOR_RELAYS: Final = ("true", "false", "on", "off", "yes", "no", "1")
+_ON: Final = ("true", "on", "yes", "1")
+_OFF: Final = ("false", "off", "no")
 
 
 def names_an_end(value: Any) -> bool:
@@ -39,9 +40,14 @@ def names_an_end(value: Any) -> bool:
     return isinstance(value, (str, int)) and str(value).strip().lower() in _ENDS
 
 
-def is_for_relay(value: Any) -> bool:
-    """Return True for a command that switches the relay of a door, wherever the door is."""
-    return str(value).strip().lower() in _FOR_RELAYS
+def is_for_door(value: Any, *, relay_is_action: bool = False) -> bool:
+    """Return True if a command at the path of both a door and its relay goes to the door.
+
+    On and off do so too, and are refused there, since they would leave the relay on or close nothing. Only a relay that
+    ends its own pulse can be pressed.
+    """
+    word = str(value).strip().lower()
+    return names_an_end(value) or word in _OFF or (word in _ON and not relay_is_action)
 
 
 def wiring_of(path: Path, parts: Sequence[Part], annotations: Sequence[About]) -> DoorWiring | None:

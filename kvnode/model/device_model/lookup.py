@@ -6,8 +6,9 @@ from typing import Any, Final
 
 from kvnode.core.path import Path
 from kvnode.model.point import Descriptions
+from kvnode.model.sources import ACTION
 
-from .doors import POSITION, TRIGGER, is_for_relay, names_an_end
+from .doors import POSITION, TRIGGER, is_for_door
 from .finding import devices_among
 from .functions import FUNCTIONS
 from .model import Device, Devices, Part
@@ -61,7 +62,8 @@ class DeviceLookup:
 
     def commanded(self, path: Path, value: Any, mode: object = None) -> Path:
         """See :meth:`Points.commanded`."""
-        if path in self._points.sources and names_an_end(value):  # a door may have its relay at its own path
+        relay = self._points.sources.get(path)  # a door may have its relay at its own path
+        if relay is not None and is_for_door(value, relay_is_action=relay.accepts == ACTION):
             position = self._points.sources.get(path / (POSITION,))
             if position is not None and position.relay == path:
                 return path / (POSITION,)
@@ -149,8 +151,6 @@ def commanded_parts(device: Device, value: Any, mode: object = None) -> list[Par
     main = device.main
     if main is None:
         return []
-    if device.wiring is not None and is_for_relay(value):
-        return [part for part in device.parts if part.name == TRIGGER]
     if device.type.name == "climate":
         return _of_thermostat(device, main, value, mode)
     if device.type.name in FUNCTIONS and main.name not in device.type.parts:

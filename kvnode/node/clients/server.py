@@ -145,6 +145,8 @@ class ClientServer(Shared):
     def _notify(self, changes: Sequence[Notify]) -> None:
         if self.memory is not None:
             self.memory.note_change()
+        if self.snapshots:
+            self.snapshots.expire(self.driver.turn_time.mono)
         with_totals = self.totals.update(changes)
         if len(self.watches):
             self.watches.notify(with_totals)

@@ -83,10 +83,10 @@ async def test_an_agent_that_stops_saves_its_points_and_its_logbook_without_wait
     async with served() as (dial, kv):
         await kv.set(Path(("@", "sources", *LAMP)), Source("bus/a", LAMP, kind="light", set=LAMP / "set").value())
         async with running(dial, tmp_path):
-            await kv.set(LAMP, True)
+            await kv.set(LAMP, True, raw=True)
             await until(partial(values, kv), [True])
             remove(tmp_path / "here")
-            await kv.set(LAMP, False)
+            await kv.set(LAMP, False, raw=True)
             await until(partial(values, kv), [True, False])
             assert not (tmp_path / "here").exists(), "the owner may be about to make a link"
     assert after_a_crash(tmp_path / "here", LAMP) == [True, False]
@@ -103,7 +103,7 @@ async def test_a_rescue_that_fails_is_reported_and_repeated(tmp_path: FilePath, 
             folder.rename(tmp_path / "old")
             folder.symlink_to(tmp_path / "ssd")
             await kv.set(Path(("@", "sources", *TEMP)), Source("bus/a", TEMP, kind="temperature").value())
-            await kv.set(TEMP, 1)
+            await kv.set(TEMP, 1, raw=True)
             await until(partial(values, kv), [1])
             await until(partial(errors, kv), {"store_unavailable"})
             with pytest.raises(KvError, match="another agent uses it"):

@@ -2,7 +2,8 @@
 
 They connect the real :class:`~kvnode.node.clients.watch.WatchStream` and :class:`~kvnode.client.resume.WatchState`
 through the codec. Each item is checked on arrival: no duplicates, no step back without a reported gap, no omissions
-while connected, and at each marker exactly what the node held when the pass began. At the end, the client must match its node.
+while connected, and at each marker exactly what the node held when the pass began.
+At the end, the client must match its node.
 """
 
 from __future__ import annotations

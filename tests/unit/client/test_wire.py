@@ -30,7 +30,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Get(7, b"k"), [66, 7, b"k"]),
     (
         p.Batch(7, (p.Op(("a", 1), b"\x01", (DOT,), 9),), "disk", 5000, "me"),
-        [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me", False, False, None],
+        [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False, False]], "disk", 5000, "me", False, False, None],
     ),
     (
         p.Tree(7, ("a",), "a.+", 2, 10, b"k", True, limit=5, snapshot="ab"),

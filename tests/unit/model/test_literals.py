@@ -50,7 +50,7 @@ def test_meaning(where, typed, meant):
         (domain("count"), "n + 1", 'expected a number, not "n + 1"; to calculate it, write {expr: n + 1}'),
         (domain("setpoint"), "2 kW", 'expected a number in °C, not "2 kW"'),
         (domain("power"), "1,000", 'expected a number in W, not "1,000"'),
-        (domain("cover"), True, "expected a number in %, not true"),
+        (domain("cover"), True, "expected open, closed or a number in %, not true"),
         (domain("time_of_day"), "25:00", 'expected a time of day such as 06:30, not "25:00"'),
         (MODE, "confort", 'expected one of off, eco, comfort, not "confort"; did you mean comfort?'),
     ],

@@ -12,7 +12,6 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Any
 
-import anyio.lowlevel
 import msgspec
 
 from kvagents.framework.services import Services
@@ -49,16 +48,6 @@ async def _declare_lost(services: Services) -> None:
         if source.set is not None:  # a sensor's old reading must not look newer than one on another host
             services.outputs.restate_record(source.set)
             await _restate(services, point)
-
-
-async def restate_readings(services: Services, question: Question) -> AsyncIterator[bool]:
-    """Answer a client that has written to the points at ``paths``, once their readings are on their way back."""
-    paths = question.get("paths")
-    if isinstance(paths, list):
-        for point in await question.permitted([path for path in paths if isinstance(path, Path)], write=True):
-            await _restate(services, point)
-    await anyio.lowlevel.checkpoint()  # the writer sends them before the answer
-    yield True
 
 
 async def list_flips(services: Services, question: Question) -> AsyncIterator[Any]:

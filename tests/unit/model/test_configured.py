@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kvagents.framework.running.survey import survey
-from kvnode.client.undeclared import configured_outputs
 from kvnode.core.path import Path
+from kvnode.model.configured import configured_outputs
 
 COIL = {"register": 0, "register_type": "coil"}
 
@@ -27,4 +27,4 @@ def test_outputs_agree_with_the_plan(shared, own, outputs):
     root = Path.parse("agent.modbus.house")
     entries = {root: {"host": "meter.lan", **shared}, root / "relay": COIL | own}
     planned = [str(path) for path, source in survey(entries).points.items() if source.set is not None]
-    assert [str(path) for _, path in configured_outputs(entries)] == outputs == planned
+    assert [str(output.path) for output in configured_outputs(entries)] == outputs == planned
