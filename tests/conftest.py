@@ -8,6 +8,7 @@ import signal
 import sys
 from collections.abc import Generator, Iterator
 from contextlib import closing
+from functools import cache
 from typing import Any
 
 import pytest
@@ -53,6 +54,13 @@ _FORK_SERVER = pytest.StashKey[ForkServer]()
 def anyio_backend() -> Any:
     """The event loop that ``kv`` runs on. tests/support/loops.py has all three."""
     return "asyncio", {"use_uvloop": True}
+
+
+@pytest.fixture(autouse=True)
+def _no_known_clusters(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Ports are used again by other clusters, so a client must not remember those of earlier tests."""
+    folder = cache(lambda: tmp_path_factory.mktemp("config"))
+    monkeypatch.setattr("kvnode.client.known_clusters.config_home", lambda environ: folder())
 
 
 @pytest.fixture(autouse=True)

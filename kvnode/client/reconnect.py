@@ -34,6 +34,8 @@ from .session import Session
 if TYPE_CHECKING:
     from kvnode.security.identity import Identity
 
+    from .known_clusters import ExpectedCluster
+
 SOFTWARE: Final = "kvnode-python"
 
 
@@ -60,7 +62,8 @@ async def connect(
 
     Over the network, a secured cluster needs an `identity` (a key from ``kv user join``) or a `login` (a name, and a
     password or token). Without them, the client uses the key of ``kv`` once a node asks for one; ``identity=None``
-    prevents that. A Unix socket needs neither. `transport` and `random` are for tests.
+    prevents that. A Unix socket needs neither. A login is sent only to the cluster that its token names or, for a
+    password, to the one that first accepted a login at that address. `transport` and `random` are for tests.
     """
     may_use_own_key = identity is OMITTED and login is None
     if identity is OMITTED:
@@ -76,6 +79,11 @@ async def connect(
     if not addresses:
         raise refused("bad_request", "no address was given")
     auth = None if login is None else p.Auth("password", msgspec.msgpack.encode(login))
+    expected = None
+    if login is not None and identity is None:
+        from .known_clusters import ExpectedCluster
+
+        expected = ExpectedCluster(login[1], os.environ)
     if job := os.environ.get("KV_JOB"):  # the agent that runs jobs sets it, and their commands are not a person's
         from kvnode.model.holds import as_program
 
@@ -85,7 +93,15 @@ async def connect(
     session.is_patient = patient
     transport = transport or TcpTransport()
     connecting = Reconnect(
-        session, addresses, transport, hello, random, identity, search=search, may_use_own_key=may_use_own_key
+        session,
+        addresses,
+        transport,
+        hello,
+        random,
+        identity,
+        search=search,
+        may_use_own_key=may_use_own_key,
+        expected=expected,
     )
     async with background_tasks() as tasks:
         tasks.start_soon(connecting.run)
@@ -112,7 +128,8 @@ class Reconnect:
     """The connection loop of `session`. `hello` opens each connection; `random` returns back-off jitter in [0, 1).
 
     `search` finds the node anew until the first connection, since a node that is starting has no socket yet. After that
-    the address stays, so that a restart of the house does not lead the client to a simulation.
+    the address stays, so that a restart of the house does not lead the client to a simulation. `expected` checks
+    the nodes for a client that has a login and no identity.
     """
 
     def __init__(
@@ -126,7 +143,9 @@ class Reconnect:
         *,
         search: Callable[[], str] | None = None,
         may_use_own_key: bool = False,
+        expected: ExpectedCluster | None = None,
     ) -> None:
+        self._expected: Final = expected
         self._identity = identity
         self._search: Final = search
         self._may_use_own_key: Final = may_use_own_key
@@ -197,10 +216,11 @@ class Reconnect:
         session = self._session
         try:
             async with self._transport.dial(address) as connection:
+                cluster = None
                 if address.kind == "tcp" and (self._identity is not None or self._logs_in):
-                    await self._authenticate(connection)
+                    cluster = await self._authenticate(connection, address)
                 try:
-                    await self._converse(connection)
+                    await self._converse(connection, address, cluster)
                 except (KvError, FrameError, WireError) as err:
                     connection.close(str(err))
                     raise
@@ -214,16 +234,19 @@ class Reconnect:
         finally:
             session.down(address)
 
-    async def _authenticate(self, connection: Connection) -> None:
-        """Encrypt and authenticate before sending anything else. Raises ConnectionClosed."""
+    async def _authenticate(self, connection: Connection, address: Address) -> bytes:
+        """Encrypt, check the node, and return the ID of its cluster. Raises ConnectionClosed and Unavailable."""
         from kvnode.security.client_greeting import greet
 
-        with anyio.move_on_after(self._session.options.hello_timeout) as limit:
-            await greet(connection, self._identity)
-        if limit.cancelled_caught:
-            connection.close("no greeting in time")
+        with anyio.move_on_after(self._session.options.hello_timeout):
+            cluster = await greet(connection, self._identity)
+            if self._expected is not None:
+                self._expected.check(cluster, address, self._addresses)
+            return cluster
+        connection.close("no greeting in time")
+        raise ConnectionClosed(connection.why)
 
-    async def _converse(self, connection: Connection) -> None:
+    async def _converse(self, connection: Connection, address: Address, cluster: bytes | None) -> None:
         session = self._session
         decoder = FrameDecoder()
         hello_sent_at = session.steady()
@@ -232,6 +255,8 @@ class Reconnect:
         hello = decode_answer(first)
         if self._logs_in and isinstance(hello, p.ServerHello) and hello.principal is None:
             raise unavailable(f"{connection.peer}: this node has no users, so it cannot check a login")
+        if self._expected is not None and cluster is not None and isinstance(hello, p.ServerHello):
+            self._expected.remember(cluster, address)
         session.up(connection, hello, hello_sent_at)
         session.take(others)
 

@@ -11,28 +11,39 @@ from kvnode.transport.frame_reader import Frames
 from kvnode.transport.tls import start_tls
 
 from .certificates import dialler, shown_key
-from .greeting import Stranger, dial, expected
-from .identity import Identity
+from .greeting import Stranger, dial, expected, read_statements
+from .identity import Identity, set_of
+from .statements import NODE, StatementError
 
 
-async def greet(connection: Connection, identity: Identity | None) -> None:
-    """Greet a dialled node.
+async def greet(connection: Connection, identity: Identity | None) -> bytes:
+    """Greet a dialled node, and return the ID of the cluster to which it has proved to belong.
 
     With an identity, the node's key must belong to a node of the same cluster, which rules out a man in the middle.
-    Without one, a password goes to an unauthenticated server, so use that only on a trusted network. Raises
-    :class:`Stranger` and ConnectionClosed.
+    Without one, check the result before you send a password. Raises :class:`Stranger` and ConnectionClosed.
     """
     if identity is None:
-        tls = await start_tls(connection, _anonymous(), server=False)
-        if shown_key(tls) is None:
-            raise Stranger(f"{connection.peer} presented no key")
-        frames = Frames(connection, g.MAX_GREETING_BYTES)
-        expected(await frames.next(), g.Who)
-        return
+        return await _greet_without_key(connection)
     found = identity.trust.whose(identity.key.public)
     if found is None:
         raise Stranger("the cluster no longer knows this key: join it again")
     await dial(connection, dialler(identity.key), identity, *found)
+    return identity.trust.cluster
+
+
+async def _greet_without_key(connection: Connection) -> bytes:
+    key = shown_key(await start_tls(connection, _anonymous(), server=False))
+    if key is None:
+        raise Stranger(f"{connection.peer} presented no key")
+    who = expected(await Frames(connection, g.MAX_GREETING_BYTES).next(), g.Who)
+    try:
+        chain = set_of(read_statements(who.chain))
+    except StatementError as error:
+        raise Stranger(f"{connection.peer} cannot prove its cluster: {error}") from None
+    holder = chain.whose(key)
+    if holder is None or holder[0] != NODE:
+        raise Stranger(f"{connection.peer} is not a node of the cluster that it names")
+    return chain.cluster
 
 
 @cache

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from .statements import LOGIN, USER
+from .token_text import with_cluster
 from .trustset import TrustSet
 
 PASSWORD: Final = "scrypt"
@@ -40,9 +41,11 @@ def new_password(password: str) -> dict[str, Any]:
     return {"scheme": PASSWORD, "salt": salt, "hash": _scrypt(password, salt)}
 
 
-def new_token() -> tuple[str, dict[str, Any]]:
-    """Generate a device token, and return it with its record for the trust set."""
+def new_token(cluster: bytes | None = None) -> tuple[str, dict[str, Any]]:
+    """Generate a token, and return it with its record for the trust set. It names `cluster`, if given."""
     token = secrets.token_urlsafe(TOKEN_BYTES)
+    if cluster is not None:
+        token = with_cluster(token, cluster)
     return token, {"scheme": TOKEN, "hash": hashlib.sha256(token.encode()).digest()}
 
 

@@ -51,7 +51,10 @@ class House(Walk):
             assert "has not joined" in admin.type("kv cluster members")
             host.type("kv node join 6PJ6GB-VXF8WV-5TSWJ8")
         assert securing.process.wait(TIMEOUT_S) == 0
-        assert "has not joined" not in admin.type("kv cluster members")
+        members = admin.type("kv cluster members")
+        assert "has not joined" not in members
+        assert "without a key" not in members
+        admin.type("kv cluster lock")
         self.replicates(admin, *others)
 
     def replicates(self, writer: Host, *readers: Host) -> None:

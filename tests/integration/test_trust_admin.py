@@ -21,6 +21,7 @@ from kvnode.cli.trust.admission import new_cluster
 from kvnode.client import KvError, connect
 from kvnode.security.identity import Identity
 from kvnode.security.statements import LOGIN
+from kvnode.security.token_text import cluster_of_token
 from kvnode.service import install
 from kvnode.testing.processes import NodeProcess, run_kv
 from tests.support.commands import kv_here
@@ -199,6 +200,12 @@ def test_users_with_a_key_on_a_host_are_removed_with_it(kv, attic, tmp_path):
 def test_a_single_host_is_locked_at_once(kv, attic):
     kv("set home.lamp on")
     assert "secured" in kv("get home.lamp --node", attic.listen, expect=4)
+
+
+def test_a_token_names_its_cluster_unless_it_is_for_a_small_device(kv, attic):
+    kv("user add eva")
+    assert cluster_of_token(kv("user token eva script")) == Identity.load(attic.data).trust.cluster
+    assert len(kv("user token eva plug --clear")) == 22
 
 
 def test_commands_that_run_at_once_keep_each_others_grants(kv, attic):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import AsyncIterator, Collection, Iterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +13,7 @@ from kvnode.cli.arguments.rows import check_names, checked_group_name, checked_u
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.trust.admin import administering, read_secret
+from kvnode.cli.trust.admin import Admin, administering, read_secret
 from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
@@ -155,10 +156,12 @@ def _warn_of_unknown_kind(kind: str) -> None:
 async def password(console: Console, name: str, label: str) -> None:
     """Set a password of at least 12 characters for the user NAME. It is read from the terminal or a pipe."""
     from kvnode.security.logins import WeakPassword, new_password
+    from kvnode.security.statements import LOGIN
 
     with reported(WeakPassword):
         login = new_password(read_secret("password", confirm=True))
-    await _add_login(console, name, label, login)
+    async with _setting_login(console, name, label) as admin:
+        await admin.change(LOGIN, f"{name}.{label}", login)
     console.output().one({"user": name, "login": label}, lambda: f"the password of {name} is set")
 
 
@@ -170,23 +173,28 @@ async def token(console: Console, name: str, device: str, clear: bool) -> None:
     """Create a token for a device of the user NAME. It is shown only once.
 
     The device logs in with the user's name and the token, for example as its MQTT user name and password. From another
-    machine, a broker accepts the token only over TLS, unless it was created with --clear.
+    machine, a broker accepts the token only over TLS, unless it was created with --clear. Without --clear, the token
+    also names the cluster, so that a Python client sends it to no other.
     """
     from kvnode.security.logins import new_token
+    from kvnode.security.statements import LOGIN
 
-    text, login = new_token()
-    await _add_login(console, name, device, login | ({"clear": True} if clear else {}))
+    async with _setting_login(console, name, device) as admin:
+        text, login = new_token(None if clear else admin.trust.cluster)  # small devices may limit a password's length
+        await admin.change(LOGIN, f"{name}.{device}", login | ({"clear": True} if clear else {}))
     console.output().one({"user": name, "login": device, "token": text}, lambda: text)
 
 
-async def _add_login(console: Console, name: str, label: str, login: Mapping[str, Any]) -> None:
-    from kvnode.security.statements import LOGIN, USER
+@asynccontextmanager
+async def _setting_login(console: Console, name: str, label: str) -> AsyncIterator[Admin]:
+    """Check the user and the label of a login, and yield the admin who signs it."""
+    from kvnode.security.statements import USER
 
     _check_label(label)
     async with administering(console) as (_, admin):
         if admin.trust.value(USER, name) is None:
             raise CliError(f"no user {name!r}; run kv user add {name}", Exit.NOT_FOUND)
-        await admin.change(LOGIN, f"{name}.{label}", login)
+        yield admin
 
 
 @command("invite", examples=("kv user invite eva", "kv user invite meters --file ./meters/invitation"))

@@ -33,7 +33,7 @@ class WebProcess:
     def __init__(self, node: str, *args: str, folder: Path, env: Mapping[str, str] | None = None) -> None:
         self._command = [sys.executable, "-m", "kvnode", "web", "--listen", "127.0.0.1:0", "--node", node, *args]
         self._log = folder / "web.log"
-        self._env = environment(env)
+        self._env = {"XDG_CONFIG_HOME": str(folder / "config")} | environment(env)  # for the clusters that it remembers
         self.url = ""
         self.tls: ssl.SSLContext | None = None
 
