@@ -14,7 +14,6 @@ import pytest
 
 from kvnode.client import Client, Put, connect
 from tests.harness.torture.checker.evidence import parse_dump
-from tests.harness.torture.checker.moments import TORN_WHILE_BEHIND
 from tests.harness.torture.cluster import Cluster, is_quiet, running_cluster
 from tests.harness.torture.network import partition
 from tests.harness.torture.networks import open_network
@@ -42,8 +41,7 @@ def test_no_law_breaks_under_kills_and_cuts(tmp_path: Path, capsys: pytest.Captu
     )
     report = anyio.run(torture, config, tmp_path, lambda text: None)
     tell(capsys, *report.lines())
-    violations = [violation for violation in report.violations if violation.law != TORN_WHILE_BEHIND]  # not promised
-    assert not violations, f"the history and the logs are in {tmp_path}"
+    assert not report.violations, f"the history and the logs are in {tmp_path}"
     assert report.done["kill"] == report.done["start"] == 3
     assert report.done.get("stop", 0) + report.done.get("block", 0) > 0
     assert report.counts["ok"] > 10

@@ -26,9 +26,9 @@ def count(net: Net) -> None:
     assert total(net) == TOTAL
 
 
-def fold(net: Net, run: int) -> None:
-    new_sum = (net.read("A", "visits.A") or 0) + net.read("A", RUNS[run])
-    net.propose("A", Change(Path.parse("visits.A"), enc(new_sum)), Change(Path.parse(RUNS[run]), None))
+def fold(net: Net, run: int, node: str = "A") -> None:
+    new_sum = (net.read(node, "visits.A") or 0) + net.read(node, RUNS[run])
+    net.propose(node, Change(Path.parse("visits.A"), enc(new_sum)), Change(Path.parse(RUNS[run]), None))
 
 
 def fill(net: Net) -> None:
@@ -53,10 +53,10 @@ def totals_while_catching_up(net: Net, meanwhile=lambda: None) -> set[int]:
     return totals
 
 
-def fold_twice(net: Net) -> None:
-    fold(net, 0)
+def fold_twice(net: Net, node: str = "A") -> None:
+    fold(net, 0, node)
     fill(net)
-    fold(net, 1)
+    fold(net, 1, node)
     net.run()
 
 
@@ -92,6 +92,22 @@ def test_a_replica_for_which_the_deletes_have_not_waited_drops_its_shares_as_it_
     if kind == "restored":
         net.crash("B")
         net.start("B", store=backup)
+    assert totals_while_catching_up(net) == {TOTAL}
+
+
+@pytest.mark.parametrize("folder", ["A", "B"])
+def test_a_restored_node_that_refuses_its_former_run_at_first_still_counts_each_share_once(folder):
+    net = linked("A", "B", limits=SMALL)
+    count(net)
+    net.write("B", f"a.{run_name('B', 0)}", 1)
+    net.run()
+    backup = net.nodes["B"].store.copy()
+    net.write("B", f"a.{run_name('B', 0)}", 2)
+    fold_twice(net, folder)
+    net.crash("B")
+    net.start("B", store=backup)
+    net.write("B", "closes_the_former_run", 1)
+    net.run()
     assert totals_while_catching_up(net) == {TOTAL}
 
 

@@ -73,7 +73,7 @@ CASES: dict[str, tuple[list[Record], dict[str, Any], str | None]] = {
     "a node that is behind has half a batch": (
         [Listed(1, "a", "dump", (("tools.transfer.a.x.amount", 1),), is_behind=True)],
         {},
-        "torn while catching up",
+        None,
     ),
     "a sum is whole": ([Listed(1, "a", "sums", (("tools.transfer.sum.x", 1_000_000),))], {}, None),
     "a sum is torn": ([Listed(1, "a", "sums", (("tools.transfer.sum.x", 999_999),))], {}, "torn"),

@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final
 
 from tests.harness.torture.history import LEDGER_TOTAL, SUMS, TRANSFERS, Added, Counted, Fault, Listed, Record
 
 from .laws import Violation
-
-TORN_WHILE_BEHIND: Final = "torn while catching up"
 
 
 def reads_show_one_moment(records: Sequence[Record]) -> Iterator[Violation]:
@@ -40,9 +37,12 @@ class _Ledger:
 
 
 def _ledgers_balance(records: Sequence[Record]) -> Iterator[Violation]:
-    """A ledger is absent, or has its whole total and its one item."""
+    """A ledger is absent, or has its whole total and its one item.
+
+    A node that is catching up gets paths, not batches, so only the folds of its counters are checked meanwhile.
+    """
     for read in records:
-        if not isinstance(read, Listed):
+        if not isinstance(read, Listed) or read.is_behind:
             continue
         ledgers: dict[str, _Ledger] = defaultdict(_Ledger)
         for path, value in read.rows:
@@ -55,8 +55,7 @@ def _ledgers_balance(records: Sequence[Record]) -> Iterator[Violation]:
                 ledgers[name].items += 1
         for name, ledger in ledgers.items():
             if fault := ledger.fault(is_only_sum=read.how == "sums"):
-                law = TORN_WHILE_BEHIND if read.is_behind else "torn"
-                yield Violation(law, f"{read.how} on {read.node}", f"ledger {name} at {read.at}: {fault}")
+                yield Violation("torn", f"{read.how} on {read.node}", f"ledger {name} at {read.at}: {fault}")
 
 
 def _totals_are_whole(records: Sequence[Record]) -> Iterator[Violation]:
