@@ -13,7 +13,8 @@ from typing import Final
 
 import uvloop
 
-from bench.nodes import VALUE, cpu_s, folder
+from bench.nodes import VALUE, folder
+from kvnode.cli.benchmark.timing import cpu_s
 from kvnode.client import Client, Put, connect
 from kvnode.testing.processes import NodeProcess
 

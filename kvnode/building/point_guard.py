@@ -17,8 +17,7 @@ from kvnode.codec.client_messages import Op
 from kvnode.codec.values import pack, unpack
 from kvnode.core.change import Change
 from kvnode.core.effects import Notify, Refused
-from kvnode.core.folds import is_share
-from kvnode.core.path import Path
+from kvnode.core.path import Path, key_range_end
 from kvnode.core.tree import Tree
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.configured import AGENTS, Configured, configured_outputs
@@ -35,7 +34,8 @@ from .access.device_index import DeviceIndex, unpacked, value_at
 _SOURCES: Final = SOURCES.key
 _ABOUT: Final = ABOUT.key
 _AGENTS: Final = AGENTS.key
-_FOLLOWED: Final = (_SOURCES, _ABOUT, _AGENTS)
+_AFTER_AGENTS: Final = key_range_end(_AGENTS)
+"""All followed keys sort before this, and most others after it."""
 _NO_DEVICES: Final = ("@", "agent", "mqtt")
 _TO_COMMAND: Final = "to switch it, use kv set, Python's command() or POST commands/PATH"
 _TO_MEAN_IT: Final = "to replace the value anyway, use --raw, raw=True or ?raw=true"
@@ -49,8 +49,12 @@ class PointGuard:
         self._devices: Final = devices
         self._described: Final[set[tuple[str | int, ...]]] = set()
         """The paths at or below which anything has been described. It never shrinks."""
-        self._configured: dict[Path, Configured] | None = None
+        self._own_tops: Final[set[str | int]] = set()
+        """The top levels with a description of their own. Any other, such as ``home``, is no device."""
+        self._configured: dict[tuple[str | int, ...], Configured] | None = None
         """None if an agent's entry has changed since the last look."""
+        if not tree.count_keys(_AGENTS, _AFTER_AGENTS):
+            self._configured = {}
         self._relay_doors: Final[dict[Path, bool]] = {}
         """For the command paths that have been written, whether that is the position of a door with a relay."""
         self._command_paths: tuple[int, frozenset[Path | None]] = (-1, frozenset())
@@ -62,16 +66,18 @@ class PointGuard:
     def on_changes(self, changes: Sequence[Notify]) -> None:
         """Follow the descriptions of points, and the entries of agents."""
         for change in changes:
-            if not change.key.startswith(_FOLLOWED):
+            if change.key >= _AFTER_AGENTS:
                 continue
             if change.key.startswith(_AGENTS):
                 self._configured = None
-            else:
+            elif change.key.startswith((_SOURCES, _ABOUT)):
                 self._note(change.key)
 
     def _note(self, description_key: bytes) -> None:
         self._relay_doors.clear()
         path = Path.from_key(description_key)[2:]
+        if len(path) == 1:
+            self._own_tops.add(path[0])
         while path and path not in self._described:
             self._described.add(path)
             path = path[:-1]
@@ -86,10 +92,15 @@ class PointGuard:
                 continue
             if path[-1] == "set" and self._is_command(change):
                 continue
-            if is_share(change.key):
-                self._judge(as_read(change), changes)
-            elif (fitted := self._judge(change, changes)) is not None:
-                changes[place] = msgspec.structs.replace(change, value=fitted)
+            if self._may_be_described(path):
+                changes[place] = self._judged(change, changes, as_read)
+            if self._configured != {}:
+                self._check_undeclared(change)
+
+    def _may_be_described(self, path: Path) -> bool:
+        if path in self._described:
+            return True
+        return path[0] in self._own_tops if len(path) == 2 else path[:-1] in self._described
 
     def _is_command(self, change: Change) -> bool:
         """Return True for the usual command path of a point, which needs no index. Raises RefusedError."""
@@ -106,25 +117,18 @@ class PointGuard:
             raise _refusal("bad_value", path, f"nothing was switched: {door} is a door; command open or closed")
         return True
 
-    def _judge(self, change: Change, batch: Sequence[Change]) -> bytes | None:
-        """Return the value to store, if it differs from the given one. Raises RefusedError."""
-        path = change.path
-        may_be_described = path in self._described or (len(path) > 2 and path[:-1] in self._described)
-        if may_be_described or (len(path) == 2 and self._has_own_description(path.parent)):
-            points = self._devices.household.points
-            if path in points.sources:
-                self._check_reading(change, points)
-                return None
-            self._check_device(change, points, is_alone=len(batch) == 1)
-            if points.is_point(path):
-                return _fitted(change, points, batch)
-        if self._configured != {}:
-            self._check_undeclared(change)
-        return None
-
-    def _has_own_description(self, top: Path) -> bool:
-        """Return False for a path such as ``home``, which is no device although many lie below it."""
-        return top in self._described and (_ABOUT + top.key in self._tree or _SOURCES + top.key in self._tree)
+    def _judged(self, change: Change, batch: Sequence[Change], as_read: Callable[[Change], Change]) -> Change:
+        """Return the change to store. Raises RefusedError."""
+        read = as_read(change)
+        points = self._devices.household.points
+        if read.path in points.sources:
+            self._check_reading(read, points)
+            return change
+        self._check_device(read, points, is_alone=len(batch) == 1)
+        fitted = _fitted(read, points, batch) if points.is_point(read.path) else None
+        if fitted is None or read is not change:
+            return change
+        return msgspec.structs.replace(change, value=fitted)
 
     def _check_reading(self, change: Change, points: Points) -> None:
         path = change.path
@@ -170,21 +174,24 @@ class PointGuard:
     def _check_undeclared(self, change: Change) -> None:
         """Refuse the first value at the path of a device that is configured, but not declared by its agent yet."""
         if self._configured is None:
-            if value_at(self._tree, change.path) is not None:
+            if self._has_value(change):
                 return  # spares most writes the look at all entries
             self._configured = {output.path: output for output in configured_outputs(self._entries())}
         path = change.path
         output = self._configured.get(path)
         if output is None:
-            output = self._configured.get(path[:-1])  # type: ignore[call-overload]  # a tuple equals its path
+            output = self._configured.get(path[:-1])
             if output is None or not output.is_adopted:
                 return
-        if agent_of(change.author) == output.agent or value_at(self._tree, path) is not None:
+        if agent_of(change.author) == output.agent or self._has_value(change):
             return
         if any(Source.from_value(unpacked(one[0].details.value)) for _, one in self._tree.scan(SOURCES / output.path)):
             return
         reason = f"the agent {output.agent} has not started {output.entry} yet"
         raise _refusal("undeclared", path, f"nothing was switched: {path} is a device, but {reason}; see kv doctor")
+
+    def _has_value(self, change: Change) -> bool:
+        return not all(version.is_tombstone for version in self._tree.get(change.key))
 
     def _entries(self) -> dict[Path, dict[str, Any]]:
         paths = [Path.from_key(key) for key, _ in self._tree.scan(AGENTS)]

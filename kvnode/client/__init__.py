@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from .api import Client
     from .arguments import Expect
     from .changes import ChangesStream
-    from .children import Child
     from .errors import (
         AckTimeout,
         CasFailed,
@@ -65,6 +64,7 @@ if TYPE_CHECKING:
     from .locks import Lock
     from .mirror import LiveMirror, Unfit, Update
     from .options import Options
+    from .outline import Child
     from .points import PointState
     from .reconnect import connect
     from .resume import Item
@@ -145,7 +145,6 @@ _PUBLIC: Final = {
     ".api": "Client",
     ".arguments": "Expect",
     ".changes": "ChangesStream",
-    ".children": "Child",
     ".errors": "AckTimeout CasFailed Closed KvError LockLost NotFound ProtocolError "
     "Refused StoreUnavailable Unavailable",
     ".follow": "FollowItem FollowStream",
@@ -156,6 +155,7 @@ _PUBLIC: Final = {
     ".locks": "Lock",
     ".mirror": "LiveMirror Unfit Update",
     ".options": "Options",
+    ".outline": "Child",
     ".points": "PointState",
     ".reconnect": "connect",
     ".resume": "Item",

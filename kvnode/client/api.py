@@ -36,11 +36,11 @@ from .arguments import (
     scope_of,
 )
 from .calls import done_value, unexpected
-from .children import Child, children
 from .errors import KvError, NotFound, refused
 from .items import ABSENT, NO_DOT, OMITTED, AnyPath, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .liveness import while_node_answers
 from .options import LOCK_TTL_S
+from .outline import Child, children
 from .posted import PostedBatch
 from .records import Record, converted
 from .session import LinkChanges, Session

@@ -24,12 +24,12 @@ _RUN: Final = re.compile(rb"~[0-9a-f]{16}\0")
 
 def is_share(key: bytes) -> bool:
     """Return whether a key ends in the name of a run, as ``NODE~SESSION``."""
-    return key[_TILDE : _TILDE + 1] == b"~" and _RUN.fullmatch(key[_TILDE:]) is not None
+    return _RUN.fullmatch(key[_TILDE:]) is not None
 
 
 def shares_and_sums(keys: Iterable[bytes]) -> list[bytes]:
     """Return the shares among these keys in order, and before those of each node the key of its sum."""
-    shares = list(filter(is_share, keys))
+    shares = [key for key in keys if key[_TILDE : _TILDE + 1] == b"~" and is_share(key)]  # spares most keys a call
     return sorted({*shares, *map(_sum_key, shares)})
 
 
