@@ -38,7 +38,7 @@ _AFTER_AGENTS: Final = key_range_end(_AGENTS)
 """All followed keys sort before this, and most others after it."""
 _NO_DEVICES: Final = ("@", "agent", "mqtt")
 _TO_COMMAND: Final = "to switch it, use kv set, Python's command() or POST commands/PATH"
-_TO_MEAN_IT: Final = "to replace the value anyway, use --raw, raw=True or ?raw=true"
+_TO_MEAN_IT: Final = "to replace the value anyway, use kv set --raw, raw=True or ?raw=true"
 
 
 class PointGuard:
