@@ -2,7 +2,7 @@
 
 Opening a moment copies nothing. Before an entry in its range first changes, the moment takes a reference to the old
 versions, which are immutable. A read prefers those to the tree's. So writers never wait, and a moment costs only as
-much as has changed since. If all moments together hold too much, the one that holds most is lost.
+much as has changed ahead of its reader. If all moments together hold too much, the one that holds most is lost.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ class Moment:
 
     def __init__(self, tree: Tree, low: bytes, high: bytes) -> None:
         self._tree: Final = tree
-        self.low: Final = low
+        self.low = low
+        """It rises as the reader advances."""
         self.high: Final = high
         self.is_open = True
         """Invariant: a moment that is closed or lost holds nothing, and must not be read."""
@@ -51,12 +52,17 @@ class Moment:
         self._unsorted.append(key)
         self.held_bytes += size
 
-    def clear(self) -> None:
-        """Let go of everything."""
-        self.is_open = False
-        self.before = {}
-        self._changed = []
-        self._unsorted = []
+    def give_up(self, low: bytes) -> list[Held]:
+        """Forget the keys before `low`, and return the entries that were kept for them."""
+        if low >= self.high:
+            passed = list(self.before)
+            self._changed.clear()
+            self._unsorted.clear()
+        else:
+            passed = self._changed_in(self.low, low, len(self.before))
+            del self._changed[: len(passed)]
+        self.low = max(self.low, low)
+        return list(map(self.before.pop, passed))
 
     def get(self, key: bytes) -> Siblings:
         """Return the siblings at `key`, or an empty tuple if there was no entry."""
@@ -150,13 +156,21 @@ class Moments:
         if not moment.is_open:
             return
         self.open.remove(moment)
-        self.held_bytes -= _REFERENCE_BYTES * len(moment.before)
-        for held in filter(None, moment.before.values()):
+        self.advance(moment, moment.high)
+        moment.is_open = False
+
+    def advance(self, moment: Moment, low: bytes) -> None:
+        """Let a moment go of the keys before `low`. A reader may then change all that it has read, at no cost."""
+        for held in moment.give_up(low):
+            size = 0 if held is None else _size_of(held)
+            moment.held_bytes -= size + _REFERENCE_BYTES
+            self.held_bytes -= _REFERENCE_BYTES
+            if held is None:
+                continue
             if others := self._holders.pop(id(held)) - 1:
                 self._holders[id(held)] = others
             else:
-                self.held_bytes -= _size_of(held)
-        moment.clear()
+                self.held_bytes -= size
 
     def preserve(self, key: bytes) -> None:
         """Let the moments keep an entry that is about to change."""

@@ -39,5 +39,8 @@ def test_a_moment_equals_a_copy(first, second, third, start, most):
         assert list(moment.scan_range(low, high)) == list(copy.scan_range(low, high))
         assert moment.first_keys(low, high, most) == copy.first_keys(low, high, most)
         assert moment.count_values(low, high) == copy.count_values(low, high)
+        middle = Path(("x", start + most)).key
+        tree.moments.advance(moment, middle)
+        assert list(moment.scan_range(middle, high)) == list(copy.scan_range(middle, high))
         tree.moments.end(moment)
     assert tree.moments.held_bytes == 0

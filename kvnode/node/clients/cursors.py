@@ -47,6 +47,11 @@ class Scan(ABC):
         self.snapshot = Snapshot(replica, self._low, self._high, self._totals, instant)
         return self.snapshot
 
+    def release_passed(self) -> None:
+        """Let the snapshot go of what the scan has passed. Call this between steps."""
+        if self.snapshot is not None:
+            self.snapshot.advance(self.at)
+
     @property
     def is_overtaken(self) -> bool:
         """True if its snapshot is gone, so that it cannot go on."""

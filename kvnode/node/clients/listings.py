@@ -27,6 +27,9 @@ FEWEST_AT_ONCE: Final = 50
 class Listing(Stream):
     """A stream that ends with its cursor, or fails if that loses its snapshot."""
 
+    is_repeatable = False
+    """True if its snapshot must keep the rows that it has sent."""
+
     def __init__(self, id: int, credits: int, cursor: Cursor, replica: Replica, encoder: RowEncoder) -> None:
         super().__init__(id, credits)
         self._cursor: Final = cursor
@@ -43,6 +46,8 @@ class Listing(Stream):
         end = Fail(self.id, GONE, f"{TOO_SLOW}; start again") if self._cursor.is_overtaken else self._step(emit)
         if end is None:
             self._freeze()
+            if not self.is_repeatable:
+                self._cursor.release_passed()
             return
         self.ended = True
         self.close()
@@ -117,6 +122,8 @@ class TreeStream(Listing):
 
 class PageStream(TreeStream):
     """The rows up to the request's limit. If more follow, it ends with the name that `keep` gives to its snapshot."""
+
+    is_repeatable = True
 
     def __init__(
         self, request: Tree, cursor: Cursor, replica: Replica, encoder: RowEncoder, keep: Callable[[Snapshot], str]

@@ -232,7 +232,8 @@ class OpenStreams:
         else:
             cursor = Cursor(scope, request.after)
             if request.snapshot is not None:
-                cursor.snapshot = self._shared.snapshots.find(request.snapshot, scope, self._driver.now().mono)
+                now_ms = self._driver.now().mono
+                cursor.snapshot = self._shared.snapshots.find(request.snapshot, scope, cursor.at, now_ms)
             if request.limit is not None:
                 self._open(PageStream(request, cursor, replica, encoder, self._keep))
                 return

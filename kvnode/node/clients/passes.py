@@ -54,8 +54,10 @@ class Pass:
         send_rows(stream, self._rows(replica, encoder), encoder, emit)
         if scan.done:
             scan.close()
-        elif scan.snapshot is None:
+            return
+        if scan.snapshot is None:
             scan.freeze(replica, encoder.instant())
+        scan.release_passed()
 
     def _rows(self, replica: Replica, encoder: RowEncoder) -> Iterator[Entry]:
         """Yield the next batch of entries: either those with a value, or those new to the client."""

@@ -31,6 +31,7 @@ class Snapshot:
         self._moments: Final = replica.tree.moments
         self._moment: Final = self._moments.begin(low, high)
         self.tree: Final[Moment | TotalsTree] = self._moment if totals is None else totals.at(self._moment)
+        self._low: Final = low
         self.instant: Final = instant
         self.name: str | None = None
         """Set once it is kept for further pages. It then belongs to :class:`KeptSnapshots`."""
@@ -41,8 +42,13 @@ class Snapshot:
         return not self._moment.is_open
 
     def covers(self, scope: Scope) -> bool:
-        """Return whether it has all entries of a scope."""
-        return self._moment.low <= scope.low and scope.high <= self._moment.high
+        """Return whether it was taken of all entries of a scope."""
+        return self._low <= scope.low and scope.high <= self._moment.high
+
+    def advance(self, key: bytes) -> bool:
+        """Let go of the entries before a key. Return False if it has let go of later ones already."""
+        self._moments.advance(self._moment, key)
+        return self._moment.low <= key
 
     def close(self) -> None:
         """Let go of the former entries."""
@@ -67,8 +73,8 @@ class KeptSnapshots:
         self.expire(now_ms)
         return name
 
-    def find(self, name: str, scope: Scope, now_ms: int) -> Snapshot:
-        """Return a snapshot for its next page. Raises RequestError."""
+    def find(self, name: str, scope: Scope, start: bytes, now_ms: int) -> Snapshot:
+        """Return a snapshot for the page that begins at the key `start`. Raises RequestError."""
         self.expire(now_ms)
         _, snapshot = self._kept.get(name, (0, None))
         if snapshot is None:
@@ -78,6 +84,8 @@ class KeptSnapshots:
             raise RequestError(GONE, f"{TOO_SLOW}; start again")
         if not snapshot.covers(scope):
             raise RequestError("bad_request", "the next page of a listing must have the same path and pattern")
+        if not snapshot.advance(start):
+            raise RequestError(GONE, "only the last page of a listing can be repeated; start again")
         self.keep(snapshot, now_ms)
         return snapshot
 

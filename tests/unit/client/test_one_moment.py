@@ -150,12 +150,26 @@ async def test_the_reader_that_holds_most_is_ended_and_the_writer_never_waits():
         async with kv.tree("store") as slowest, kv.tree("store") as slow:
             await anext(slowest)
             await anext(slow)
-            await kv.batch([Put(("store", "m", number), "new") for number in range(50)])
+            await kv.batch([Put(("store", "m", number), "new") for number in range(FILLER - 50, FILLER)])
             assert len([row async for row in slow]) == FILLER + 1
-            await kv.batch([Put(("store", "m", number), "new") for number in range(500)])
+            await kv.batch([Put(("store", "m", number), "new") for number in range(FILLER - 500, FILLER)])
             with pytest.raises(Unavailable, match="too slow"):
                 _ = [row async for row in slowest]
         assert (moments.open, moments.held_bytes) == ([], 0)
+
+
+async def test_a_reader_may_change_any_amount_that_it_has_read():
+    async with store(FILLER + 4_000) as (node, kv):
+        node.driver.replica.tree.moments.most_bytes = 50_000
+        after = None
+        for _ in range(10):
+            async with kv.tree("store.m", after=after, limit=50) as rows:
+                await kv.batch([Put(row.path, "new") async for row in rows])
+            first, after = after, rows.next
+        await page(kv, after, "store.m")
+        with pytest.raises(Unavailable, match="only the last page"):
+            await page(kv, first, "store.m")
+        assert await kv.delete_tree("store.m") == FILLER + 4_000
 
 
 @pytest.mark.parametrize("changed", ["store.a", "store.z.item"])
