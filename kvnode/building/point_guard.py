@@ -31,6 +31,8 @@ from kvnode.node.errors import RefusedError
 
 from .access.device_index import DeviceIndex, unpacked, value_at
 
+MOST_PLAIN: Final = 10_000
+"""The number of paths that are remembered as plain."""
 _SOURCES: Final = SOURCES.key
 _ABOUT: Final = ABOUT.key
 _AGENTS: Final = AGENTS.key
@@ -57,6 +59,8 @@ class PointGuard:
             self._configured = {}
         self._relay_doors: Final[dict[Path, bool]] = {}
         """For the command paths that have been written, whether that is the position of a door with a relay."""
+        self._plain: Final[set[Path]] = set()
+        """Paths beside described ones that have turned out to belong to nothing."""
         self._command_paths: tuple[int, frozenset[Path | None]] = (-1, frozenset())
         """The paths that take commands, with the revision of the index that they are from."""
         for top in (SOURCES, ABOUT):
@@ -75,6 +79,7 @@ class PointGuard:
 
     def _note(self, description_key: bytes) -> None:
         self._relay_doors.clear()
+        self._plain.clear()
         path = Path.from_key(description_key)[2:]
         if len(path) == 1:
             self._own_tops.add(path[0])
@@ -92,7 +97,7 @@ class PointGuard:
                 continue
             if path[-1] == "set" and self._is_command(change):
                 continue
-            if self._may_be_described(path):
+            if self._may_be_described(path) and path not in self._plain:
                 changes[place] = self._judged(change, changes, as_read)
             if self._configured != {}:
                 self._check_undeclared(change)
@@ -123,6 +128,11 @@ class PointGuard:
         points = self._devices.household.points
         if read.path in points.sources:
             self._check_reading(read, points)
+            return change
+        if _is_plain(read.path, points):
+            if len(self._plain) >= MOST_PLAIN:
+                self._plain.clear()
+            self._plain.add(change.path)
             return change
         self._check_device(read, points, is_alone=len(batch) == 1)
         fitted = _fitted(read, points, batch) if points.is_point(read.path) else None
@@ -196,6 +206,12 @@ class PointGuard:
     def _entries(self) -> dict[Path, dict[str, Any]]:
         paths = [Path.from_key(key) for key, _ in self._tree.scan(AGENTS)]
         return {path: entry for path in paths if isinstance(entry := value_at(self._tree, path), dict)}
+
+
+def _is_plain(path: Path, points: Points) -> bool:
+    if points.is_point(path) or points.main_of(path) != path:
+        return False
+    return points.group(path) is None and points.misdirected(path) is None
 
 
 def _fitted(change: Change, points: Points, batch: Sequence[Change]) -> bytes | None:
