@@ -11,8 +11,10 @@ from threading import Thread
 
 import pytest
 
-from distribution.home_assistant.run import announce, write_logins
+from distribution.home_assistant.run import announce, kv_logins, write_logins
 from kvagents.mqtt.io.logins import PasswordFile
+
+FIXTURES = Path(__file__).parents[1] / "fixtures"
 
 
 @pytest.mark.slow
@@ -36,6 +38,18 @@ def test_a_login_that_the_mosquitto_app_has_as_a_hash_still_works(tmp_path: Path
     assert PasswordFile(tmp_path / "users").check("plug", b"old")
     with pytest.raises(SystemExit, match="'plug': the password is not hashed"):
         write_logins(tmp_path, [login | {"password": "plain", "password_pre_hashed": True}])
+
+
+@pytest.mark.parametrize(
+    ("folder", "without_grant"),
+    [("replaced-mosquitto-1", []), ("replaced-mosquitto-2", ["--kv-login=homeassistant"])],
+    ids=["moved by 1.0.0", "moved since commit 2d51797a"],
+)
+def test_the_mark_of_a_move_says_whether_all_logins_have_kv(folder: str, without_grant: list[str]) -> None:
+    plug = {"username": "plug", "password": "x"}
+    hass = {"username": "hass", "password": "x", "kv": True}
+    assert kv_logins(FIXTURES / folder, [plug]) == without_grant
+    assert kv_logins(FIXTURES / folder, [plug, hass]) == ["--kv-login=homeassistant", "--kv-login=hass"]
 
 
 def test_the_broker_is_announced_even_if_another_app_provides_mqtt(capsys: pytest.CaptureFixture[str]) -> None:

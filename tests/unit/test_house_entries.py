@@ -595,4 +595,13 @@ def test_the_logins_of_a_broker() -> None:
     (value,) = values_in("mqtt-logins.jsonl").values()
     policy = LoginPolicy.from_value(value)
     assert [policy.is_under_acl(user) for user in ("lamp", "", "owner")] == [True, True, False]
+    assert not policy.withholds_values("lamp")
     assert policy.value() == value
+
+
+def test_the_logins_that_may_use_values() -> None:
+    values = list(values_in("mqtt-kv-logins.jsonl").values())
+    one, none = map(LoginPolicy.from_value, values)
+    assert [one.withholds_values(user) for user in ("hass", "lamp", "")] == [False, True, True]
+    assert none.withholds_values("hass")
+    assert [one.value(), none.value()] == values

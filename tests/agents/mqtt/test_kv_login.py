@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 import anyio
 import pytest
+from msgspec.structs import replace
 
-from kvagents.mqtt.codec import Publish, Subscription
+from kvagents.mqtt.codec import Disconnect, Publish, Reason, Subscription, Will
 from kvagents.mqtt.commands.kv_login import provide_login, with_grant
 from kvagents.mqtt.commands.replace import options_of
 from kvagents.mqtt.commands.serve import launch
@@ -79,6 +81,36 @@ async def test_only_the_granted_login_reads_and_writes_values(node, tmp_path: Pa
         with pytest.raises(ClientError):
             async with connected(address, greeting(granted, "guessed")):
                 pass
+        tasks.cancel_scope.cancel()
+
+
+async def leave_will(address: Address, user: str, will: Will) -> None:
+    """Connect, and wait until the broker has ended the connection with its will."""
+    with suppress(ClientError):
+        async with connected(address, replace(greeting(user, "secret"), will=will)) as client:
+            await client._send(Disconnect(Reason.DISCONNECT_WITH_WILL))
+            await client.ping()
+
+
+@pytest.mark.parametrize("retain", [False, True])
+async def test_only_the_will_of_a_granted_login_writes_a_value(node, tmp_path: Path, retain):
+    users = tmp_path / "passwd"
+    users.write_text(password_file(dict.fromkeys(("plug", "hass"), Hash.of(b"secret", bytes(12), 101))))
+    address = Address("tcp", "127.0.0.1", free_port())
+    broker = launch([node.address], listen=[str(address)], users=str(users), kv_login="hass")
+
+    async with connect(node.address) as kv, anyio.create_task_group() as tasks:
+        for user in ("plug", "hass"):
+            await kv.set(f"wills.{user}", False)
+        tasks.start_soon(broker.main)
+        await anyio.to_thread.run_sync(wait_for, lambda: listens(address.port), "the broker")
+        async with connected(address, greeting("hass", "secret")) as watcher:
+            await watcher.subscribe([Subscription("kv/wills/#")])
+            assert [(await watcher.messages.receive()).payload for _ in range(2)] == [b"false", b"false"]
+            for user in ("plug", "hass"):
+                await leave_will(address, user, Will(f"kv/wills/{user}", b"true", retain=retain))
+            assert (await watcher.messages.receive()).topic == "kv/wills/hass", "the plug's would have come first"
+        assert [(await kv.get(f"wills.{user}")).value for user in ("plug", "hass")] == [False, True]
         tasks.cancel_scope.cancel()
 
 
