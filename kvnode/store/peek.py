@@ -1,4 +1,4 @@
-"""Reads a few entries from a backup, or from a store that has just been restored from one."""
+"""Reads a few entries from a backup, or from the store of a node that is not running."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .fsck import read_only
 
 
 def newest_values(file: str, tops: Iterable[Path]) -> dict[Path, bytes]:
-    """Return the encoded values of these subtrees. The file must have been checked, and have no log beside it."""
+    """Return the encoded values of these subtrees. Raises sqlite3.Error."""
     values = {}
     with read_only(file) as db:
         for top in tops:

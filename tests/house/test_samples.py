@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import socket
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from kvhouse.editing.samples import starter_text, without_samples
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
 from kvnode.cli.connecting import address
+from kvnode.cli.errors import Exit
 from kvnode.service import local_node
 from tests.docs.console import Session, Step, steps_of
 from tests.docs.sources import ROOT
@@ -57,7 +59,7 @@ def test_an_edited_sample_rule_stays_with_its_values() -> None:
 
 
 @pytest.mark.integration
-def test_up_says_that_its_data_came_from_another_folder(real_house: RealHouse) -> None:
+def test_up_refuses_another_house_and_follows_a_moved_folder(real_house: RealHouse) -> None:
     house = real_house
     house.write("values: {home.sample: {initial: 1}}")
     with house.up():
@@ -68,6 +70,13 @@ def test_up_says_that_its_data_came_from_another_folder(real_house: RealHouse) -
     house.folder = house.root / "mine"
     house.folder.mkdir()
     house.write("values: {home.mine: {initial: 1}}")
+    refusal = f"has the house from {moved}, not the one in {house.folder}"
+    assert refusal in house.kv("up", str(house.folder), "--free-ports", code=Exit.REFUSED)
+    house.write("values: {home.mine: {initial: 1}, home.faulty: {initail: 1}}")
+    assert refusal in house.kv("up", str(house.folder), "--free-ports", code=Exit.REFUSED)
+    house.write("values: {home.mine: {initial: 1}}")
+
+    shutil.rmtree(moved)
     message = f"runs the house from {moved}, not the one in {house.folder}"
     with house.up():
         assert message in house.log
@@ -76,6 +85,13 @@ def test_up_says_that_its_data_came_from_another_folder(real_house: RealHouse) -
         house.apply()
         house.until("home.mine", 1)
         assert message not in house.kv("errors", "list", "--format", "json")
+        house.folder = house.root / "next"
+        house.folder.mkdir()
+        house.write("values: {home.next: {initial: 1}}")
+        assert "has the house from" in house.kv("up", str(house.folder), "--free-ports", code=Exit.REFUSED)
+        house.apply()
+    with house.up():
+        house.until("home.next", 1)
 
 
 @pytest.mark.integration
