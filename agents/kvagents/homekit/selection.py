@@ -35,6 +35,8 @@ _LONE_PARTS: Final = {"light": "switch", "brightness": "brightness", "fan": "swi
 _COMPOUND: Final = ("Lightbulb", "Fanv2", "WindowCovering", "GarageDoorOpener", "Thermostat")
 _COMPOUND_KINDS: Final = ("light", "fan", "cover", "climate")
 _OPENERS: Final = ("Switch", "WindowCovering", "GarageDoorOpener", "LockMechanism", "SecuritySystem")
+_ASKED_FOR: Final = ("GarageDoorOpener", "SecuritySystem")
+"""Beside locks, Apple asks for an unlocked phone before it opens these."""
 _GESTURES: Final = {"single": 0, "press": 0, "click": 0, "short": 0, "double": 1, "hold": 2, "long": 2}
 
 
@@ -123,8 +125,8 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
             elif function.paths.isdisjoint(spec.doors):
                 label = f"{function.label} of {path}" if part.point.options else str(path)
                 withheld.append(LeftOut(path, function.number, label, next(iter(opening_values.values()))))
-            else:
-                functions.append(_as_opener(points, function, opening_values))
+            elif opener := _as_opener(points, function, opening_values):
+                functions.append(opener)
         if functions:
             chosen.append((device, functions))
     namesakes = Counter(device.name.casefold() for device, _ in chosen)
@@ -171,15 +173,21 @@ def _values_of(service: Service, trait: Trait, point: Point) -> tuple[Any, ...]:
     return (True, False) if point.kind is not None and point.kind.type == "boolean" else (None,)
 
 
-def _as_opener(points: Points, function: Function, opening_values: Collection[Any]) -> Function:
-    """Turn a scene or a switch into a lock, on which only unlocking opens. Lamps and the like stay as they are."""
+def _as_opener(points: Points, function: Function, opening_values: Collection[Any]) -> Function | None:
+    """Turn a scene, a switch or a lamp into a lock, on which only unlocking opens. Returns None if it cannot be one.
+
+    If both on and off may open, locking sends nothing, since Apple does not ask before it locks.
+    """
     service = function.service
     point = service.main
-    if service.name not in ("Switch", "LockMechanism") or point.kind_name == "lock":
+    if service.name in _ASKED_FOR or point.kind_name == "lock":
         return function
-    opens_on = next(iter(opening_values))
+    values = [value for value in opening_values if value is not None]  # None stands for a level
+    if not values or service.thermostat is not None:
+        return None
+    opens_on = values[0]
     is_option = isinstance(opens_on, str)
-    lock = services.opener(point, opens_on, springs_back=is_option or point.is_event)
+    lock = services.opener(point, opens_on, springs_back=is_option or point.is_event or len(values) > 1)
     return _function(points, lock, set(function.paths), opens_on if is_option else "", function.label)
 
 

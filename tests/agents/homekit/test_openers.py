@@ -119,6 +119,9 @@ def test_only_the_option_that_opens_is_left_out():
         (when("scene", UNLOCK, **{"if": "value == 'guests'"}), "scene", "guests", None),
         ({"while": "home.away", "do": UNLOCK}, "away", True, False),
         ({"while": "home.away", "do": {"home.lock": True}, "else": UNLOCK}, "away", False, True),
+        (when("lamp", UNLOCK, **{"if": "value"}), "lamp", True, False),
+        (when("lamp", UNLOCK), "lamp", True, None),
+        (when("plug", UNLOCK), "plug", True, None),
     ],
 )
 def test_a_scene_that_doors_names_is_a_lock_which_opens_only_by_unlocking(rule, name, opens, closes):
@@ -128,6 +131,17 @@ def test_a_scene_that_doors_names_is_a_lock_which_opens_only_by_unlocking(rule, 
     panel = Tile(DRIVER, thing, LINK).panels[0]
     assert write(panel, LockTargetState=0) == {name: opens}
     assert write(panel, LockTargetState=1).get(name) is closes
+
+
+def test_a_blind_that_doors_names_is_a_garage_door():
+    things, _ = chosen(house([when("blind", UNLOCK)]), doors="home.blind")
+    assert [function.service.name for function in things["home.blind"].functions] == ["GarageDoorOpener"]
+
+
+def test_a_dimmer_that_opens_by_its_level_stays_left_out():
+    points = house([when("dimmer", UNLOCK)], dimmer={"kind": "brightness"})
+    assert "home.dimmer" in chosen(house([], dimmer={"kind": "brightness"}))[0]
+    assert "home.dimmer" not in chosen(points, doors="home.dimmer")[0]
 
 
 def test_a_child_cannot_open_an_entrance_by_a_device_that_triggers_a_rule():
