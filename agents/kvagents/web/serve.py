@@ -89,6 +89,8 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
         async with anyio.create_task_group() as tasks:
             remembered = Remembered(options.data, kv=kv if is_open else None)
             visitors = Visitors(kv, options.nodes, tasks, wants_login=is_open, identity=identity, remembered=remembered)
+            if options.hosts:  # a proxy brings other machines to loopback
+                visitors.require_login()
             hosts, names = (frozenset(map(name_of, given)) for given in (options.hosts, options.names))
             guard = Guard(hosts, any_address=is_open, names=names)
             pages = await anyio.to_thread.run_sync(installed_pages)

@@ -6,6 +6,7 @@ import pytest
 
 from kvagents.framework.cli.page import Page
 from kvagents.web.assets import STATIC, Assets
+from tests.agents.web.server import WebProcess, place
 
 
 @pytest.mark.parametrize(
@@ -54,3 +55,11 @@ def test_the_bundled_libraries_match_the_lock_file(tmp_path):
         for package in (tmp_path, STATIC.parent)
     )
     assert built == shipped
+
+
+@pytest.mark.integration
+def test_a_page_behind_a_proxy_asks_for_a_login_in_an_open_cluster(node, tmp_path):
+    with WebProcess(node.address, "--host", "home.example", folder=tmp_path) as web:
+        for host in ("home.example", "localhost"):
+            assert web.ask("GET", place("home.door"), headers={"Host": host}).status == 401
+            assert web.ask("POST", "batch", {"writes": [{"path": "a", "value": 1}]}, {"Host": host}).status == 401
