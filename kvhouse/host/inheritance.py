@@ -3,8 +3,8 @@
 Options are inherited in groups, each from the first host that has it. A host's own options win.
 
 * **Listeners** that other machines reach, unless the host has its own ``listen``, or asks for no password.
-* **Logins**, unless the host says whom it admits. Clients without a password are admitted only by a host that has no
-  listener of its own.
+* **Logins**, unless the host says whom it admits. Clients without a password are admitted only in a house with an
+  ``address``, whose devices cannot choose a host, and only by a host that has no listener of its own.
 * **TLS files**, if the host has a TLS listener and no certificate.
 """
 
@@ -105,7 +105,7 @@ def _inheritance(name: str, brokers: Mapping[str, BrokerOptions], *, has_address
     source = ""
     if own.keys().isdisjoint(("users", "insecure", "cluster-users")):
         source, logins = _first(others, (*LOGIN_FILES, *WITHOUT_PASSWORD, GRANTED_LOGINS))
-        if logins and own.keys().isdisjoint(LISTENERS) and _is_on_all_networks(others[source], has_address=has_address):
+        if logins and has_address and own.keys().isdisjoint(LISTENERS) and _is_on_all_networks(others[source]):
             options |= logins
         elif not logins.get("insecure") or "users" in logins:
             options |= {key: logins[key] for key in (*LOGIN_FILES, GRANTED_LOGINS) if key in logins}
@@ -132,7 +132,8 @@ def _portable(options: BrokerOptions, *, has_address: bool) -> dict[str, list[st
     return {key: list(by_port.values()) for key, by_port in listeners.items()}
 
 
-def _is_on_all_networks(options: BrokerOptions, *, has_address: bool) -> bool:
+def _is_on_all_networks(options: BrokerOptions) -> bool:
+    """Return True if a broker of a house with an ``address`` listens on all addresses, as it does by default."""
     if "listen" not in options:
-        return has_address
+        return True
     return any(key == "listen" and address.host in WILDCARDS for key, address in listeners_in(options))

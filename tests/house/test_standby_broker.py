@@ -40,7 +40,8 @@ def settings_of(attic: dict, cellar: dict, **more) -> Settings:
     ("attic", "cellar", "expected"),
     [
         (ALL | LOGINS | TLS, {}, ALL | LOGINS | TLS),
-        (ALL | {"insecure": True}, {}, ALL | {"insecure": True}),
+        (ALL | {"insecure": True}, {}, ALL),
+        (ALL | LOGINS | {"allow_anonymous": True}, {}, ALL | LOGINS),
         (ALL | LOGINS | TLS, USUAL, USUAL | LOGINS),
         (ALL | LOGINS, {"users": "/own"}, ALL | {"users": "/own"}),
         (ALL | LOGINS, {"cluster_users": True}, ALL | {"cluster-users": True}),
@@ -53,6 +54,12 @@ def settings_of(attic: dict, cellar: dict, **more) -> Settings:
 )
 def test_a_broker_inherits_what_it_does_not_set_and_opens_no_listener_of_its_own(attic, cellar, expected) -> None:
     assert settings_of(attic, cellar).in_force().servers["broker"] == expected
+
+
+def test_clients_without_a_password_follow_the_houses_address() -> None:
+    hosts = {"cellar": {}, "attic": {"broker": ALL | {"insecure": True}}}
+    house = house_of(json.dumps({"address": "10.77.0.10", "hosts": hosts}))
+    assert Settings.of(house, house.hosts["cellar"], FilePath("/house")).in_force().servers["broker"]["insecure"]
 
 
 def test_a_host_that_may_not_lead_inherits_nothing() -> None:
