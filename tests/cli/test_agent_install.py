@@ -90,6 +90,17 @@ def test_what_would_not_work_is_said_before_anything_is_written(
     assert (fake.calls, list(places.iterdir())) == ([], [])
 
 
+@pytest.mark.parametrize(
+    ("kind", "option", "value"), [("rules", "--zone", "Berlin"), ("onewire", "--server", "ow.lan:port")]
+)
+def test_an_option_that_the_agent_would_reject_installs_nothing(
+    kv: Kv, places: FilePath, kind: str, option: str, value: str
+) -> None:
+    found = kv("agent", "install", kind, "house", "--user", "--no-start", option, value)
+    assert (found.code, list(places.iterdir())) == (2, [])
+    assert f"{option}: " in found.err
+
+
 def test_without_a_node_there_is_no_place_for_its_configuration(kv: Kv, fake: FakeClient) -> None:
     fake.fails = errors.error("unavailable", "no node")
     assert kv("agent", "install", "onewire", "house", "--user", "--no-start", "--server", "a:1").code == 3

@@ -41,7 +41,7 @@ def kv(kv_here, tmp_path, monkeypatch):
         ("store check --data data", "values.csv", "--data has no effect"),
         ("watch a", "--initial", "applies only with a COMMAND"),
         ("node install --name a --dry-run", "--view home.*", "is not a wildcard"),
-        ("agent install rules house --dry-run --zone UTC", "--zone Berlin", "warning: --zone"),
+        ("agent install rules house --dry-run --zone UTC", "--zone Berlin", "--zone: there is no time zone"),
         ("agent install inv house --dry-run --leases values.csv", "--leases none", "does not exist"),
         ("agent install gpio house --dry-run", "--chip none", "has no chip none"),
         ("agent install gpio house --dry-run --dest a.b", "--dest a/b", "did you mean a.b?"),

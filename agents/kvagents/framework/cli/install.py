@@ -9,7 +9,6 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path as FilePath
 from typing import Any, Final
-from zoneinfo import available_timezones
 
 import asyncclick as click
 
@@ -43,8 +42,10 @@ from kvagents.framework.cli.systemd import (
     warn_of_host,
 )
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.known_names import KnownNames
+from kvagents.framework.planning.time_attributes import zone_of
 from kvagents.framework.planning.use import Tie
 from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.bindings import planned
@@ -108,7 +109,8 @@ async def _install(
     check_name(name)
     with usage_errors():
         attributes = options_of(kind, given)
-    _warn_of_options(places, kind, name, attributes, given)
+    await _check_options(console, kind, name, attributes)
+    _warn_of_options(places, kind, attributes, given)
     _refuse_on_house(places, kind, name, attributes, is_for_other_node=bool(given["node"] or console.node))
     addresses = given["node"] or ([console.node] if console.node else [])
     for address in addresses:
@@ -140,27 +142,40 @@ async def _install(
     console.answer(data, "\n".join([*shown, plan.for_people(dry_run)]))
 
 
-def _warn_of_options(
-    places: Places, kind: AgentKind[Any], name: str, attributes: dict[str, Any], given: Mapping[str, Any]
-) -> None:
-    """Warn of options that the service would reject or ignore, where nobody is looking."""
+async def _check_options(console: Console, kind: AgentKind[Any], name: str, attributes: Mapping[str, Any]) -> None:
+    """Raise UsageError for an option that the service would reject, where nobody is looking."""
     only_with("--certfile", "--keyfile")
     only_with("--dnsmasq", "--pidfile")
-    if (zone := attributes.get("zone")) and zone not in available_timezones():
-        warn(f"--zone {zone} is not a time zone, such as Europe/Berlin")
+    try:
+        zone_of(attributes)
+    except AttributeProblem as error:
+        raise click.UsageError(f"--zone: {error}") from None
+    root = ROOT / (kind.kind, name)
+
+    def problems_in(entry: Any) -> list[Problem]:
+        problems = planned(kind, Config(root, {root: entry})).plan.problems
+        return [problem for problem in problems if problem.key in attributes]
+
+    if not problems_in(attributes):
+        return
+    entries = await _entries(console, kind, name, attributes)  # what an option needs may be in the tree already
+    for problem in problems_in(entries[root]):
+        if not problem.is_warning:
+            raise click.UsageError(f"--{problem.key}: {problem.message}")
+        warn(f"--{problem.key}: {problem.message}")
+
+
+def _warn_of_options(
+    places: Places, kind: AgentKind[Any], attributes: Mapping[str, Any], given: Mapping[str, Any]
+) -> None:
+    """Warn of valid options that look like a slip, or name a device or a file that has yet to appear."""
     warn_of_stars([given.get("pattern") or ""])
     if mistake := KnownNames().mismatch("dest", attributes.get("dest", "")):
         warn(f"--dest: {mistake}")
-    root = ROOT / (kind.kind, name)
-    problems = planned(kind, Config(root, {root: attributes})).plan.problems
-    for problem in problems:
-        if problem.key in attributes.keys() - {"zone"}:
-            warn(f"--{problem.key}: {problem.message}")
     if not installer_for(places).shares_machine:
         return
-    refused = {problem.key for problem in problems}
     for option in kind.options:
-        if option.check is None or not given.get(option.key) or option.key in refused:
+        if option.check is None or not given.get(option.key):
             continue
         if mistake := option.check(given[option.key]):
             warn(f"--{option.key}: {mistake}")
