@@ -11,9 +11,11 @@ from contextlib import ExitStack
 import anyio
 import pytest
 
+from kvnode.cli.connecting import members
+from kvnode.cli.errors import Exit
 from kvnode.client import KvError, connect
 from kvnode.security.identity import Identity
-from kvnode.testing.processes import NodeProcess, environment
+from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.integration.test_trust_admin import attic, kv, kv_here
 from tests.support.nodes import wait_for
 
@@ -87,6 +89,18 @@ def test_an_admin_needs_no_socket_until_the_cluster_is_locked(kv, tmp_path, star
         assert "the agent series/past on shed" in kv("cluster secure --yes --node", shed.address)
         start(f"series past --node {shed.listen}")("series/past is admitted as series-past-shed")
         wait_for(lambda: '"locked": true' in kv("status --format json --node", shed.address), "the lock")
+
+
+def test_an_agent_is_refused_where_only_the_socket_would_take_it(kv, tmp_path, monkeypatch):
+    closed_port = free_port()
+    monkeypatch.setattr(members, "DEFAULT_PORT", closed_port)
+    hidden = ["--advertise", f"127.0.0.1:{closed_port}"]
+    with NodeProcess("shed", tmp_path, socket=tmp_path / "s.sock", args=hidden) as shed:
+        monkeypatch.setenv("KV_NODE", shed.address)
+        kv("cluster secure --yes --node", shed.address)
+        assert "would have all rights" in kv(f"{INSTALL} --node {shed.address}", expect=Exit.REFUSED)
+        assert not list(tmp_path.rglob("*.service"))
+        assert "is admitted" in kv(f"{INSTALL} --node {shed.listen}")
 
 
 def test_an_agent_on_another_host_waits_for_an_admin(kv, attic, start, tmp_path):

@@ -28,7 +28,7 @@ from kvnode.building.access.agent_rights import agent_rules
 from kvnode.cli.connecting.address import answers, node_address, sockets_here
 from kvnode.cli.connecting.members import own_port, way_in
 from kvnode.cli.connecting.session import CommandSession, open_client
-from kvnode.cli.errors import CliError, complain
+from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.trust import agent_keys
 from kvnode.cli.trust.admin import (
     Admin,
@@ -203,8 +203,8 @@ async def _without_socket(
         return list(addresses)
     port = await own_port(link.client, trust)
     if port is None:
-        complain(f"warning: {agent.label} has all rights on {link.address}; name the node's port with --node HOST:PORT")
-        return list(addresses)
+        what = f"{agent.label} would have all rights on {link.address}, and no port of that node answers"
+        raise CliError(f"{what}; name its port with --node HOST:PORT", Exit.REFUSED)
     return [port if address == link.address else address for address in addresses]
 
 
@@ -223,11 +223,14 @@ async def before_install(console: Console, agent: Candidate, addresses: Sequence
     root = ROOT / (agent.kind.kind, agent.name)
     async with console.session() as link:
         trust = await held_by(link)
+        user = agent_keys.user_in(agent.folder, trust)
+        is_granted_by_hand = user is not None and not is_managed(trust, user, agent)
+        if not is_granted_by_hand:
+            addresses = await _without_socket(link, trust, agent, addresses)
         with link.limit():
             author = await _author_for_options(link.client, trust, agent)
             await override(link.client, root, agent.options, author=author)
-        user = agent_keys.user_in(agent.folder, trust)
-        if user is not None and not is_managed(trust, user, agent):
+        if is_granted_by_hand:
             return Prepared(addresses, hints=[f"{user} keeps the rights that you gave it; see {agent.admit_command}"])
         if is_admin():
             admin = Admin(link, load_admin())
@@ -240,7 +243,7 @@ async def before_install(console: Console, agent: Candidate, addresses: Sequence
             return Prepared(addresses, hints=[f"{ASK}{agent.admit_command}; then repeat this command here"])
         more = f"for other values: kv grant {agent.group} write 'PATTERN'"
         hint = f"when its configuration names new paths: {agent.admit_command}; {more}"
-        return Prepared(await _without_socket(link, trust, agent, addresses), admission, [hint])
+        return Prepared(addresses, admission, [hint])
 
 
 async def _write_options(client: Client, trust: TrustSet, agent: Candidate) -> None:
