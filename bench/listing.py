@@ -60,9 +60,11 @@ async def _measure(node: NodeProcess) -> None:
     }
     async with connect(node.address) as kv:
         for name, job in jobs.items():
-            client_us, node_us = [], []
+            client_us = []
+            node_us = []
             for _ in range(ROUNDS):
-                client_before, node_before = time.process_time(), cpu_s(node.pid)
+                client_before = time.process_time()
+                node_before = cpu_s(node.pid)
                 count = await job(kv)
                 client_us.append((time.process_time() - client_before) / count * 1e6)
                 node_us.append((cpu_s(node.pid) - node_before) / count * 1e6)

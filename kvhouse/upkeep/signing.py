@@ -31,7 +31,8 @@ async def forbidden_points(client: Client, points: Mapping[Path, Source]) -> set
     trust = await client.trust.get()
     if trust is None:
         return set()
-    rights = {agent: rights_of(trust, user_of(root_of(agent))) for agent in {one.agent for one in points.values()}}
+    agents = {source.agent for source in points.values()}
+    rights = {agent: rights_of(trust, user_of(root_of(agent))) for agent in agents}
     return {path for path, source in points.items() if not rights[source.agent].may(path, WRITE)}
 
 

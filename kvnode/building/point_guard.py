@@ -195,7 +195,8 @@ class PointGuard:
                 return
         if agent_of(change.author) == output.agent or self._has_value(change):
             return
-        if any(Source.from_value(unpacked(one[0].details.value)) for _, one in self._tree.scan(SOURCES / output.path)):
+        declarations = self._tree.scan(SOURCES / output.path)
+        if any(Source.from_value(unpacked(siblings[0].details.value)) for _, siblings in declarations):
             return
         reason = f"the agent {output.agent} has not started {output.entry} yet"
         raise _refusal("undeclared", path, f"nothing was switched: {path} is a device, but {reason}; see kv doctor")

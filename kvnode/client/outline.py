@@ -54,13 +54,13 @@ class Child(NamedTuple):
 
 async def children(session: Session, path: Path, limit: int) -> list[Child]:
     """See :meth:`kvnode.client.api.Client.children`."""
-    found: dict[Path, Child] = {}
+    by_path: dict[Path, Child] = {}
     async with OutlineStream(session, Scope(path, depth=1), keys=True) as items:
         async for item in items:
             if item.path == path:
                 continue
-            if len(found) == limit and item.path not in found:
+            if len(by_path) == limit and item.path not in by_path:
                 break
             is_branch = isinstance(item, Branch)  # it follows the entry at the same path
-            found[item.path] = Child(item.path, not is_branch or item.path in found, is_branch)
-    return list(found.values())
+            by_path[item.path] = Child(item.path, not is_branch or item.path in by_path, is_branch)
+    return list(by_path.values())

@@ -75,17 +75,17 @@ class Moment:
 
     def first_keys(self, low: bytes, high: bytes, most: int) -> list[bytes]:
         """Return up to `most` of the first keys in a range."""
-        found: list[bytes] = []
-        while low < high and len(found) < most:
+        visible: list[bytes] = []
+        while low < high and len(visible) < most:
             keys = self._tree.first_keys(low, high, most)
             end = keys[-1] + b"\0" if len(keys) == most else high
             changed = self._changed_in(low, end, most)
             if len(changed) == most:
                 end = changed[-1] + b"\0"
                 keys = keys[: bisect_left(keys, end)]
-            found += self._as_before(keys, changed)
+            visible += self._as_before(keys, changed)
             low = end
-        return found[:most]
+        return visible[:most]
 
     def scan_range(self, low: bytes, high: bytes) -> Iterator[tuple[bytes, Siblings]]:
         """Iterate over the keys and siblings in a range, in order. Consume this within one turn."""

@@ -118,8 +118,8 @@ class Membership:
     @property
     def set_allows_plain(self) -> bool:
         """True if the cluster was secured while it ran, and no admin has locked it."""
-        found = None if self.identity is None else self.identity.trust.value(SETTING, PLAIN)
-        return found is not None and found.get("allowed") is True
+        setting = None if self.identity is None else self.identity.trust.value(SETTING, PLAIN)
+        return setting is not None and setting.get("allowed") is True
 
     def lock(self) -> None:
         """Refuse unencrypted connections for good, although the trust set allows them."""

@@ -19,5 +19,5 @@ def with_cluster(secret: str, cluster: bytes) -> str:
 
 def cluster_of_token(text: str) -> bytes | None:
     """Return the ID of the cluster that a token names, or None for a password or any other token."""
-    found = _TOKEN.fullmatch(text)
-    return None if found is None else urlsafe_b64decode(found[1] + "==")
+    match = _TOKEN.fullmatch(text)
+    return None if match is None else urlsafe_b64decode(match[1] + "==")

@@ -157,8 +157,8 @@ class Series(AgentKind[Target]):
             with sink.writing():
                 await anyio.sleep_forever()
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._report_problems, recorder, link)
-            tasks.start_soon(_report_folder, folder, link)
+            tasks.start_soon(_report_problems, recorder, link, "conversion", "conversion", Severity.WARNING)
+            tasks.start_soon(_report_problems, folder, link, "data", "store_unavailable", Severity.ERROR)
             recorded = [rule.patterns or (Pattern("#"),) for rule in spec.rules if rule.record is not False]
             with link.reading(pattern for patterns in recorded for pattern in patterns):
                 if spec.server:
@@ -170,7 +170,8 @@ class Series(AgentKind[Target]):
         recorder.configure(spec.rules, link.kv)
         link.up()
         await recorder.ready.wait()
-        admin, peers = Admin(file, recorder, folder), Peers(file)
+        admin = Admin(file, recorder, folder)
+        peers = Peers(file)
         with ExitStack() as stack:
             stack.enter_context(link.answering("logbook", LogbookReader(file, recorder.flush).logbook, public=True))
             await _answer(stack, file, recorder, link)
@@ -245,26 +246,16 @@ class Series(AgentKind[Target]):
                     )
                 await send_forever(outbox, remote, link, note)
 
-    async def _report_problems(self, recorder: Recorder, link: Link) -> None:
-        place = link.path / ("conversion",)
-        while True:
-            recorder.problem_changed.clear()
-            if recorder.problem is None:
-                link.works(place)
-            else:
-                link.failed(place, "conversion", recorder.problem, Severity.WARNING)
-            await recorder.problem_changed.wait()
 
-
-async def _report_folder(folder: Folder, link: Link) -> None:
-    place = link.path / ("data",)
+async def _report_problems(part: Recorder | Folder, link: Link, name: str, code: str, severity: Severity) -> None:
+    place = link.path / (name,)
     while True:
-        folder.problem_changed.clear()
-        if folder.problem is None:
+        part.problem_changed.clear()
+        if part.problem is None:
             link.works(place)
         else:
-            link.failed(place, "store_unavailable", folder.problem)
-        await folder.problem_changed.wait()
+            link.failed(place, code, part.problem, severity)
+        await part.problem_changed.wait()
 
 
 async def _answer(stack: ExitStack, archive: Archive, recorder: Recorder, link: Link) -> None:

@@ -72,9 +72,9 @@ async def select(request: web.Request, visitor: Visitor) -> web.Response:
         pattern = None if text is None else Pattern(typed(text))
     limit, keys = number_of(request, "limit", MAX_PAGE, MAX_PAGE) or 1, flag_of(request, "keys")
     depth = number_of(request, "depth", None)
-    async with visitor.kv.tree(path, pattern, depth, keys=keys, after=_after_of(request), limit=limit) as found:
-        rows = [reading_row(reading) if keys else details_row(reading) async for reading in found]
-    page: dict[str, Any] = {"rows": rows, "next": found.next}
+    async with visitor.kv.tree(path, pattern, depth, keys=keys, after=_after_of(request), limit=limit) as listing:
+        rows = [reading_row(reading) if keys else details_row(reading) async for reading in listing]
+    page: dict[str, Any] = {"rows": rows, "next": listing.next}
     if advice := star_advice(text or ""):
         page["warning"] = advice
     return answer(page)

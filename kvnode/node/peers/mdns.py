@@ -208,8 +208,8 @@ def machine_hosts(listen: Address) -> list[str]:
         covered = [host for host in _interface_hosts() if ":" not in host or ":" in listen.host]
     except ImportError:
         raise StartError(f"mdns: {MISSING}: {install_command('mdns')}") from None
-    found = own_addresses(listen, (), default_hosts(listen).intersection(covered), covered)
-    return [parse_address(text).host for text in found] or ["127.0.0.1"]
+    ranked = own_addresses(listen, (), default_hosts(listen).intersection(covered), covered)
+    return [parse_address(text).host for text in ranked] or ["127.0.0.1"]
 
 
 def is_neighbour(address: Address) -> bool:

@@ -49,12 +49,12 @@ async def wait_in_house(link: ConsoleSession, agent: Candidate, written: Collect
         hosts = await values_below(link.client, _HOSTS)
     if not hosts and "running" not in states:
         return  # kv up has never run this house
-    found = await _survey(link, agent)
-    pending = _pending(found, _root(agent), written)
+    surveyed = await _survey(link, agent)
+    pending = _pending(surveyed, _root(agent), written)
     if not pending:
         return
     is_placed = any(agent.label in host.get("agents", ()) for host in hosts.values() if isinstance(host, dict))
-    is_starting = not states and (is_placed or not found.is_tied(_root(agent)))
+    is_starting = not states and (is_placed or not surveyed.is_tied(_root(agent)))
     if "running" in states or is_starting:
         await _wait(link, pending)
     else:
@@ -84,21 +84,21 @@ async def _survey(link: ConsoleSession, agent: Candidate) -> Survey:
     return survey(entries)
 
 
-def _pending(found: Survey, root: Path, written: Collection[Path]) -> PendingPoints:
+def _pending(surveyed: Survey, root: Path, written: Collection[Path]) -> PendingPoints:
     """Return the points and devices of the `written` entries, or without any, all points of the agent."""
     pending = PendingPoints()
-    plan = found.plans.get(root)
+    plan = surveyed.plans.get(root)
     if plan is None:
         return pending
     # Whether these inputs become points depends on other agents, which the survey lacks.
-    uncertain = {one.dest for one in plan.commanding}
+    uncertain = {button.dest for button in plan.commanding}
     for points in plan.points.values():
         for path, source in points.items():
-            is_certain = source.set is not None or not (found.kinds[root].reads or path in uncertain)
+            is_certain = source.set is not None or not (surveyed.kinds[root].reads or path in uncertain)
             if is_certain and (not written or _is_configured_by(source, written)):
                 pending.points[path] = source
     faulty = {problem.path for problem in plan.plan.problems}
-    entries = found.configs[root]
+    entries = surveyed.configs[root]
     pending.expect_devices({path: entries[path] for path in written if path in entries and path not in faulty})
     return pending
 
