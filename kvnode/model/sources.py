@@ -22,6 +22,8 @@ from kvnode.data.subtrees import SOURCES
 T = TypeVar("T")
 
 STATUS: Final = Path(("@", "status", "agent"))
+UNDECLARED: Final = "undeclared"
+"""The code of a refused write to a device whose agent has not declared it yet."""
 SIMULATED: Final = "simulated"
 """The field of a status that marks a stand-in, whose inputs people set themselves."""
 MISSED: Final = 2.5

@@ -67,7 +67,7 @@ class Leases:
         author = with_rests(author_of(self._link), named, [targets[path] for path in rests.guarded])
         if len(writes) > len(values):
             author += RELEASED
-        if await self._link.write(writes, author=author, ttl=self._lease_s, answers=turn) is not None:
+        if await self._link.write_commands(writes, author=author, ttl=self._lease_s, answers=turn) is not None:
             self._written = values, turn, rests
             self._held = targets
             self._renew_at = now + self._lease_s / 3
