@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,3 +21,12 @@ def read_schema(name: str) -> dict[str, Any]:
     """Load the schema `name`, for example ``"node"``. Treat it as read-only. Raises FileNotFoundError."""
     schema: dict[str, Any] = json.loads(schema_file(f"{name}.schema.json").read_text(encoding="utf-8"))
     return schema
+
+
+@lru_cache(maxsize=256)
+def agent_schema(kind: str) -> dict[str, Any]:
+    """Load the schema of a kind of agent, or return an empty one if none is bundled. Treat it as read-only."""
+    try:
+        return read_schema(f"agent-{kind}") if kind.isidentifier() else {}
+    except OSError:
+        return {}

@@ -44,6 +44,7 @@ class Ocpp(AgentKind[Charger]):
     role = Role.DRIVER
     tie = Tie.DIALLED
     schema: ClassVar[str] = "agent-ocpp"
+    simulator_target = "--port"
     options: ClassVar[tuple[Option, ...]] = (
         Option("listen", "HOST:PORT", "the address that wallboxes dial", lambda text: str(listen_address(text))),
         Option("dest", "PATH", "write values below this path", path_text),

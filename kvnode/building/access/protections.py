@@ -18,6 +18,7 @@ from typing import Any, Final
 import msgspec
 
 from kvnode.core.path import Path, PathError
+from kvnode.data.schemas import agent_schema
 from kvnode.data.subtrees import ABOUT
 from kvnode.model.about import MARKS
 from kvnode.model.kinds import device_types
@@ -25,8 +26,6 @@ from kvnode.model.kinds import device_types
 AGENTS: Final = Path(("agent",))
 PROTECTIONS: Final = Path(("@", "house", "protections"))
 _ENTRANCE: Final = "entrance"
-_ADDRESSES: Final = {"mqtt": ("command_topic", "field"), "knx": ("address",), "hass": ("entity", "part", "attribute")}
-"""By kind of agent, the attributes that identify a device without an id. The first is required."""
 _DEVICE_DEPTH: Final = 2
 """A shorter ``dest``, such as ``home``, is the prefix of many devices."""
 
@@ -138,7 +137,7 @@ def _configured(by_address: Mapping[Path, list[Path]]) -> Iterator[tuple[Path, P
 
 
 def _address_key(kind: str, entry: Mapping[str, Any]) -> Path:
-    attributes = _ADDRESSES.get(kind, ())
+    attributes = agent_schema(kind).get("x-identity", ())
     if not attributes or attributes[0] not in entry:
         return Path(())
     return _key(kind, "address", *(entry[name] for name in attributes if name in entry))

@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data.schemas import read_schema
+from kvnode.data.schemas import agent_schema
 from kvnode.data.system.redact import URL, keys_in_url, secret_keys
 
 
@@ -112,9 +112,4 @@ def _secret_parts(name: str, value: Any) -> Iterator[Any]:
 @lru_cache(maxsize=256)
 def _secret_attributes(kind: str) -> frozenset[str]:
     """Return the attributes that the schema of a kind of agent marks with ``x-secret``."""
-    if not kind.isidentifier():
-        return frozenset()
-    try:
-        return frozenset(secret_keys(read_schema(f"agent-{kind}")))
-    except OSError:
-        return frozenset()
+    return frozenset(secret_keys(agent_schema(kind)))

@@ -58,6 +58,7 @@ class Ems(EnergyKind[Site, _Handover]):
     kind: ClassVar[str] = "ems"
     summary: ClassVar[str] = "Energy management: batteries, charging points and loads"
     schema: ClassVar[str] = SCHEMA
+    simulator_target = "--node"
     reads: ClassVar[tuple[str, ...]] = ("@.sources.#", "@.locale")
 
     def plan(self, config: Config) -> Plan[Site]:

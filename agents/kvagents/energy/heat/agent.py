@@ -47,6 +47,7 @@ class Heat(EnergyKind[Plant, "_Cycle"]):
     summary: ClassVar[str] = "Heating: heat pumps, boilers, buffer, hot water and rooms"
     may_write = ("@.heat.{name}.#",)
     schema: ClassVar[str] = SCHEMA
+    simulator_target = "--node"
     reads: ClassVar[tuple[str, ...]] = ("@.heat.#",)
 
     def __init__(self) -> None:

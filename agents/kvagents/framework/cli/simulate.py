@@ -18,8 +18,6 @@ from kvnode.data.system.user_folders import sandbox
 
 _SHARED: Final = {"ems": "kvagents.energy.simulated"}
 """Simulators that serve several kinds, and so do not lie beside one agent."""
-_DIALLING: Final = {"ems": "--node", "heat": "--node", "ocpp": "--port"}
-"""The simulators that call a node or an agent, each with the option that names it. The others only listen."""
 
 
 def simulator_of(kind: str) -> str | None:
@@ -39,8 +37,7 @@ async def _simulate(ctx: click.Context, kind: str, arguments: tuple[str, ...]) -
     if module is None:
         kinds = ", ".join(filter(simulator_of, registry.known()))
         raise click.UsageError(f"there is no simulator for {kind!r}; choose one of {kinds}, or use kv up --simulate")
-    load_kind(kind)  # explains a missing library
-    option = _DIALLING.get(kind)
+    option = load_kind(kind).simulator_target  # this also explains a missing library
     is_aimed = any(word.partition("=")[0] in (option, "--help", "-h") for word in arguments)
     if option is not None and not is_aimed and sandbox(os.environ) is None:
         await _refuse_beside_a_house(console_of(ctx), option)
