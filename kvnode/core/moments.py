@@ -8,13 +8,10 @@ much as has changed ahead of its reader. If all moments together hold too much, 
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, Protocol
 
 from .entry import Siblings, Version
-
-if TYPE_CHECKING:
-    from .tree import Tree
 
 Held = Version | Siblings | None
 """An entry as the tree stores it; see :meth:`.tree.Tree.held`."""
@@ -29,10 +26,23 @@ _FEW_KEYS: Final = 200
 _SCAN_KEYS: Final = 256
 
 
+class _Present(Protocol):
+    """The part of :class:`.tree.Tree` that moments read."""
+
+    scanned: int
+
+    def get(self, key: bytes) -> Siblings: ...
+    def held(self, key: bytes) -> Held: ...
+    def held_at(self, keys: Iterable[bytes]) -> list[Held]: ...
+    def first_keys(self, low: bytes, high: bytes, most: int) -> list[bytes]: ...
+    def scan_range(self, low: bytes, high: bytes) -> Iterator[tuple[bytes, Siblings]]: ...
+    def count_values(self, low: bytes, high: bytes) -> int: ...
+
+
 class Moment:
     """The entries with low <= key < high, as they were when it was opened. It has the reading methods of the tree."""
 
-    def __init__(self, tree: Tree, low: bytes, high: bytes) -> None:
+    def __init__(self, tree: _Present, low: bytes, high: bytes) -> None:
         self._tree: Final = tree
         self.low = low
         """It rises as the reader advances."""
@@ -136,7 +146,7 @@ class Moment:
 class Moments:
     """The open moments of a tree."""
 
-    def __init__(self, tree: Tree) -> None:
+    def __init__(self, tree: _Present) -> None:
         self._tree: Final = tree
         self.open: Final[list[Moment]] = []
         self.most_bytes = MOST_BYTES
