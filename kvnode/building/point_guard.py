@@ -38,7 +38,7 @@ _ABOUT: Final = ABOUT.key
 _AGENTS: Final = AGENTS.key
 _AFTER_AGENTS: Final = key_range_end(_AGENTS)
 """All followed keys sort before this, and most others after it."""
-_NO_DEVICES: Final = ("@", "agent", "mqtt")
+_NO_DEVICES: Final = frozenset({"@", "agent", "mqtt"})
 _TO_COMMAND: Final = "to switch it, use kv set, Python's command() or POST commands/PATH"
 _TO_MEAN_IT: Final = "to replace the value anyway, use kv set --raw, raw=True or ?raw=true"
 
@@ -119,7 +119,7 @@ class PointGuard:
             self._relay_doors[path] = source.relay is not None
         if self._relay_doors[path] and not _is_an_end(unpacked(change.value)):
             door = path.parent.parent
-            raise _refusal("bad_value", path, f"nothing was switched: {door} is a door; command open or closed")
+            raise refused("bad_value", path, f"nothing was switched: {door} is a door; command open or closed")
         return True
 
     def _judged(self, change: Change, batch: Sequence[Change], as_read: Callable[[Change], Change]) -> Change:
@@ -152,7 +152,7 @@ class PointGuard:
             why = f"{path} is a reading of {source.agent}, which takes no commands; {_TO_MEAN_IT}"
         else:
             why = f"nothing was switched: {path} shows the reading of a device; {_TO_COMMAND}; {_TO_MEAN_IT}"
-        raise _refusal("read_only", path, why)
+        raise refused("read_only", path, why)
 
     def _check_device(self, change: Change, points: Points, *, is_alone: bool) -> None:
         """Refuse a value at the path of a whole device or group, or of a part that lies elsewhere or is missing."""
@@ -168,7 +168,7 @@ class PointGuard:
             is_stray = main is not None or mistake is not None
         if is_stray and not self._takes_commands(path, points) and not self._settles(change):
             why = mistake or f"{path} stands for a device; {_TO_COMMAND}"
-            raise _refusal("read_only", path, f"nothing was switched: {why}; {_TO_MEAN_IT}")
+            raise refused("read_only", path, f"nothing was switched: {why}; {_TO_MEAN_IT}")
 
     def _takes_commands(self, path: Path, points: Points) -> bool:
         if self._command_paths[0] != points.revision:
@@ -199,7 +199,7 @@ class PointGuard:
         if any(Source.from_value(unpacked(siblings[0].details.value)) for _, siblings in declarations):
             return
         reason = f"the agent {output.agent} has not started {output.entry} yet"
-        raise _refusal("undeclared", path, f"nothing was switched: {path} is a device, but {reason}; see kv doctor")
+        raise refused("undeclared", path, f"nothing was switched: {path} is a device, but {reason}; see kv doctor")
 
     def _has_value(self, change: Change) -> bool:
         return not all(version.is_tombstone for version in self._tree.get(change.key))
@@ -227,7 +227,7 @@ def _fitted(change: Change, points: Points, batch: Sequence[Change]) -> bytes | 
     except Misfit as error:
         if any(other.key == _ABOUT + path.key for other in batch):  # the batch brings other limits
             return None
-        raise _refusal("bad_value", path, f"{path}: {error}") from None
+        raise refused("bad_value", path, f"{path}: {error}") from None
     return None if value is given else pack(value)
 
 
@@ -235,5 +235,6 @@ def _is_an_end(value: Any) -> bool:
     return value is None or names_an_end(value) or (isinstance(value, float) and value in (0, 100))
 
 
-def _refusal(code: str, path: Path, why: str) -> RefusedError:
+def refused(code: str, path: Path, why: str) -> RefusedError:
+    """Return the error that refuses a batch because of its write to `path`."""
     return RefusedError(Refused(code, path, why))

@@ -59,9 +59,8 @@ class Machine:
 
     @contextmanager
     def up(self, *words: object) -> Iterator[str]:
-        with subprocess.Popen(
-            [*KV, "up", *map(str, words)], env=self.env, stdout=subprocess.PIPE, text=True
-        ) as process:
+        env = self.env | ({"KV_SANDBOX": str(self.root)} if "--simulate" in words else {})
+        with subprocess.Popen([*KV, "up", *map(str, words)], env=env, stdout=subprocess.PIPE, text=True) as process:
             self.pid = process.pid
             try:
                 line = process.stdout.readline()

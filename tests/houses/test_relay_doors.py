@@ -61,7 +61,7 @@ def test_a_safety_rule_covers_the_relay_and_waits_for_a_moving_door() -> None:
         entry agent.rules.house.storm {while: home.storm, level: safety, do: {home.west: closed}}
         agent rules house on pi
         run 3 s
-        set home.west true
+        set home.west.relay true
         expect outcome of home.west.relay is overruled
         turn home.reed true
         run 9 s

@@ -102,7 +102,11 @@ def test_a_silent_agent_is_reported_by_each_command_and_nothing_is_written(kv, p
     kv("get home.relay", expect=1)
     kv("set home.note true")
 
-    resume_in(monkeypatch, undeclared, "_configuring_entry", agent)
+    def resume_while_waiting(most_s):
+        agent.send_signal(signal.SIGCONT)
+        return most_s
+
+    monkeypatch.setattr(undeclared, "time_left", resume_while_waiting)
     with connect(plain.address) as client:
         assert client.command("home.relay", True, timeout=60).outcome is Outcome.DONE
     wait_for(site.relay_is_on, "the relay")

@@ -31,6 +31,7 @@ _IMPORTED_ON_DEMAND: Final = (
     "kvnode.client.rows",
     "kvnode.client.saved_watch",
     "kvnode.client.trust",
+    "kvnode.client.undeclared",
     "kvnode.model.literals",
     "kvnode.model.weeks",
     "kvnode.security.client_greeting",

@@ -109,7 +109,7 @@ def test_a_house_with_a_read_only_lamp_and_an_unrecorded_button(
         kv.set("@.sources.den.lamp", Source("knx/house", Path.parse("agent.knx.house.lamp"), kind="light").value())
         kv.set("@.about.den.key", {"kind": "button"})
         for path, value in (("den.lamp", False), ("den.key", True), ("den.lamp", True)):
-            kv.set(path, value)
+            kv.set(path, value, raw=True)
     (tmp_path / "house.yaml").write_text("zone: UTC\nrules:\n  den: {when: den.key, do: {den.lamp: true}}\n")
     (tmp_path / "later.yaml").write_text("# nothing yet\n")
     for target in (tmp_path, tmp_path / "house.yaml"):

@@ -47,7 +47,7 @@ async def test_it_records_without_configuration_and_fills_a_restart_from_history
             await until(partial(stored, kv, agent), [1])
             assert (await Past(kv).points(TEMP, *today()))[TEMP].unit == "°C"
         for value in (2, 3):
-            await kv.set(TEMP, value)
+            await kv.set(TEMP, value, raw=True)
         assert await values(kv) == [1, 2, 3], "without an agent, the node answers"
         for _ in range(2):
             async with running(dial, tmp_path):
@@ -142,7 +142,7 @@ async def test_instances_complete_each_other_after_a_cut(tmp_path: FilePath, mon
         await a.set("@.sources.home.temp", Source("x/y", TEMP).value())
         async with running_node(ServedNode("d"), network, seeds=["a", "b"]):
             for value in (999, 1):
-                await a.set(TEMP, value)
+                await a.set(TEMP, value, raw=True)
             await until(partial(stored, b, right), [999, 1])
         await node.until_linked()
         await b.set("@.status.agent.x.y", {"state": "stopped"})
@@ -150,7 +150,7 @@ async def test_instances_complete_each_other_after_a_cut(tmp_path: FilePath, mon
         await b.set("@.status.agent.x.y", {"state": "running"})
         await until(partial(stored, b, right), [999, 1, None, 1])
         for value in (2, 3, 4):
-            await a.set(TEMP, value)
+            await a.set(TEMP, value, raw=True)
             await b.set("home.other", value)
             await anyio.sleep(0.06)  # the length of the cut
         await call(

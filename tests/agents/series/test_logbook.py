@@ -322,9 +322,9 @@ async def test_it_survives_its_host_and_follows_a_rename_and_a_deletion(tmp_path
         async with running(dial, tmp_path, host="first"):
             await kv.set("@.rules.house.night", state((datetime.now(UTC) - timedelta(seconds=1), "while motion")))
             await kv.set(LAMP / "set", True, author=NIGHT)
-            await kv.set(LAMP, True)
+            await kv.set(LAMP, True, raw=True)
             await kv.set(record_of(SOURCES[LAMP]), Decision(cause=by_hand(0, False).entry()).value())
-            await kv.set(LAMP, False)
+            await kv.set(LAMP, False, raw=True)
             await until(partial(logged, kv), expected)
             async with running(dial, tmp_path, host="second") as second:
                 asked = {"path": ":", "before": NEVER, "most": 10}

@@ -91,8 +91,9 @@ class WebProcess:
             connection.close()
 
     def write(self, values: Mapping[str, Any]) -> None:
-        """Write values by path, in their JSON form, as one batch."""
-        answer = self.ask("POST", "batch", {"writes": [{"path": path, "value": v} for path, v in values.items()]})
+        """Write values by path, in their JSON form, as one batch. Like an agent, this may write readings."""
+        writes = [{"path": path, "value": value, "raw": True} for path, value in values.items()]
+        answer = self.ask("POST", "batch", {"writes": writes})
         assert answer.status == 200, answer.data
 
     def read(self, path: str) -> Any:

@@ -82,7 +82,7 @@ def test_a_device_opens_as_a_sheet_and_closing_it_keeps_the_place(tab):
 
 
 def test_a_finger_on_a_chart_shows_the_value(tab, node):
-    at_node(node, lambda kv: kv.set("home.up.freezer.temperature", -19.0))
+    at_node(node, lambda kv: kv.set("home.up.freezer.temperature", -19.0, raw=True))
     page = tab.open("#/value/home.up.freezer.temperature")
     chart = page.locator(".u-over")
     chart.scroll_into_view_if_needed()
@@ -120,7 +120,7 @@ def test_without_websockets_the_event_stream_keeps_the_page_live(tab, node):
     tab.page.add_init_script(WITHOUT_WEBSOCKETS)
     tab.open().get_by_role("link", name="Meter", exact=True).tap()
     expect(tab.page.locator(".hero")).to_contain_text("3412")
-    at_node(node, lambda kv: kv.set("home.cellar.meter.power", 77))
+    at_node(node, lambda kv: kv.set("home.cellar.meter.power", 77, raw=True))
     expect(tab.page.locator(".hero")).to_contain_text("77")
 
 

@@ -12,7 +12,6 @@ import paho.mqtt.client as paho
 import pytest
 
 from kvnode.client import NotFound, Outcome, Quality, Refused, sync
-from kvnode.client.advice import warn_once
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.agents.web.server import WebProcess
 from tests.integration.points.lamps import spawn, until
@@ -113,7 +112,7 @@ def test_http(house, chip, tmp_path):
         assert (refused.status, refused.data["code"], refused.data["outcome"]) == (409, "not_carried_out", "failed")
 
 
-def test_a_stored_value_switches_nothing_and_hides_no_reading(house, tmp_path):
+def test_a_value_for_a_device_is_refused_over_http_and_hides_no_reading(house, tmp_path):
     plug = {"topic": "plug", "command_topic": "plug/set", "kind": "switch", "dest": "home.plug.switch", "src": True}
     house.client.set("agent.mqtt.house.plug", plug)
     house.client.set("@.about.home.plug", {"type": "switch"})
@@ -123,16 +122,15 @@ def test_a_stored_value_switches_nothing_and_hides_no_reading(house, tmp_path):
     with WebProcess(house.node.address, folder=tmp_path) as web:
         for path in ("home.lamp", "home.door", "home.plug.switch", "home.plug"):
             house.waits(path, False)
-            assert "nothing was switched" in web.ask("PUT", f"entries/{path}", True).data["warning"]
-            house.waits(path, False)
+            refused = web.ask("PUT", f"entries/{path}", True)
+            assert (refused.status, refused.data["code"]) == (409, "read_only")
             assert web.ask("GET", f"points/{path}").data["value"] is False
-        writes = [{"path": path, "value": True} for path in ("home.plug.switch", "home.holiday", "home.lamp.set")]
-        rows = web.ask("POST", "batch", {"writes": writes}).data["written"]
-        assert ["warning" in row for row in rows] == [True, False, False]
-        house.waits("home.plug.switch", False)
+        writes = [{"path": path, "value": True} for path in ("home.holiday", "home.plug.switch")]
+        assert "nothing was switched" in web.ask("POST", "batch", {"writes": writes}).data["detail"]
+        assert web.ask("GET", "entries/home.holiday").status == 404
 
 
-def test_a_value_that_python_stores_hides_no_reading_either(house, caplog):
+def test_a_value_for_a_device_is_refused_in_python_unless_it_is_raw(house):
     plug = {"topic": "plug", "command_topic": "plug/set", "kind": "switch", "dest": "home.fan.switch", "src": True}
     house.client.set("agent.mqtt.house.plug", plug)
     house.client.set("@.about.home.fan", {"type": "switch"})
@@ -141,20 +139,16 @@ def test_a_value_that_python_stores_hides_no_reading_either(house, caplog):
     house.start("agent", "run", "mqtt", "house")
     for path in ("home.fan.switch", "home.fan"):
         house.waits(path, False)
-        house.client.set(path, True)
-        assert f"nothing was switched: {path} shows" in caplog.text
-        house.waits(path, False)
-    caplog.clear()
-    warn_once.cache_clear()
+        with pytest.raises(Refused, match=f"nothing was switched: {path} "):
+            house.client.set(path, True)
+    assert house.client.get("home.fan.switch").value is False
     house.client.set("home.holiday", True)
     house.client.set("home.fan.switch", True, raw=True)
-    assert not caplog.messages
     assert house.client.get("home.fan.switch").value is True
 
 
 @pytest.mark.parametrize("value", [True, "locked"])
-def test_a_value_that_is_stored_at_an_adopted_lock_does_not_show_as_its_state(house, caplog, tmp_path, value):
-    warn_once.cache_clear()
+def test_a_value_for_an_adopted_lock_is_refused(house, tmp_path, value):
     topics = {"state_topic": "lock/state", "command_topic": "lock/set"}
     announced = {"name": None, "unique_id": "l1", "device": {"identifiers": ["l1"], "name": "Front"}, **topics}
     battery = announced | {"name": "Battery", "unique_id": "b1", "device_class": "battery", "state_topic": "lock/b"}
@@ -165,15 +159,15 @@ def test_a_value_that_is_stored_at_an_adopted_lock_does_not_show_as_its_state(ho
     house.client.set("agent.mqtt.house.all", {"adopt": "#", "dest": "home"})
     house.start("agent", "run", "mqtt", "house")
     house.waits("home.front", False)
-    house.client.set("home.front", value)
-    assert "nothing was switched: home.front shows" in caplog.text
+    with pytest.raises(Refused, match=r"nothing was switched: home\.front stands for a device"):
+        house.client.set("home.front", value)
     with pytest.raises(NotFound):
         house.client.get("home.front")
     with WebProcess(house.node.address, folder=tmp_path) as web:
-        assert "nothing was switched" in web.ask("PUT", "entries/home.front", value).data["warning"]
+        assert "nothing was switched" in web.ask("PUT", "entries/home.front", value).data["detail"]
         assert web.ask("GET", "entries/home.front").status == 404
     for note in ({"bought": 2024}, "the key is with Eva"):
-        house.client.set("home.front", note)
+        house.client.set("home.front", note, raw=True)
         assert house.client.get("home.front").value == note
 
 

@@ -33,7 +33,8 @@ export function appears(request, dest) {
     }
 
     /** @param {string} place */
-    const expect = (place) => follow(`@.sources.${place}`, (row) => void (row.deleted || queueMicrotask(() => end(true))));
+    const expect = (place) =>
+      follow(`@.sources.${place}`, (row) => void (row.deleted || queueMicrotask(() => end(true))));
 
     expect(dest);
     // A device that imported rules wait for moves to their paths instead.

@@ -257,7 +257,8 @@ async def test_the_devices_that_starting_bindings_await_share_a_status():
     node = VirtualNode()
     async with running(Awaiting(400, only_listens=False), node, wait_s=0.1):
         assert [str(row["path"]) for row in node.at(STATUS)["down"]] == ["agent.bus.house"]
-        assert sum(bool(status["down"]) for status in node.written(STATUS)) <= 2
+        # One for the first slices and one for all. Trio shuffles each pass, so the last slice may come too late for it.
+        assert sum(bool(status["down"]) for status in node.written(STATUS)) <= 3
 
 
 async def test_many_new_rules_join_in_turn_and_act_only_together():
