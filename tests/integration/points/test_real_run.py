@@ -52,6 +52,8 @@ class House:
         stack.enter_context(self.attic)
         stack.enter_context(self.cellar)
         self.kv = stack.enter_context(sync.connect(self.attic.address))
+        self._is_retried = False
+        """True if the agent repeats the commands that fail at present, as ``kv set`` has last told."""
         self._configure()
         log = stack.enter_context((folder / "attic-programs.log").open("ab"))
         for command in ("mqtt serve --listen 127.0.0.1:1883", "agent run hass house", "agent run rules house"):
@@ -88,7 +90,9 @@ class House:
             is_open = "may still be carried out" in done.stderr
             assert is_open or lamp.mode == REFUSING, done
             assert done.returncode == (5 if is_open else 4), done
-            assert (done.stderr.count("\n"), ": failed: " in done.stderr) == (1, True), done
+            self._is_retried = is_open
+            word = "still trying" if is_open else "failed"
+            assert (done.stderr.count("\n"), f": {word}: " in done.stderr) == (1, True), done
         return "kv"
 
     def by_rule(self, lamp: Lamp, value: bool) -> str:
@@ -132,7 +136,8 @@ class House:
     def shows(self, lamp: Lamp, quality: str, outcome: str) -> None:
         """Home Assistant shows no attributes of an unavailable entity, and a rule knows only qualities."""
         both = (quality, outcome)
-        wanted = {"kv": both, "rule": (quality,), "page": both, "hass": (quality,) if quality == "lost" else both}
+        on_page = (quality, "still trying") if outcome == "failed" and self._is_retried else both
+        wanted = {"kv": both, "rule": (quality,), "page": on_page, "hass": (quality,) if quality == "lost" else both}
         until(lambda: self.views(lamp), wanted, f"{lamp.path}, {lamp.mode}")
 
 
