@@ -1,1 +1,2 @@
 printWidth: 120
+quoteProps: preserve

@@ -14,12 +14,13 @@ from kvnode.client import Client, KvError
 from kvnode.client.house import house_locale
 from kvnode.model.locale import Locale
 
-_PAIR: Final = re.compile(r'"([^"]+)": "([^"]+)"')
+_PAIR: Final = re.compile(r'"([^"]+)":\s+"([^"]+)"')
 
 
 @cache
 def _german() -> Mapping[str, str]:
-    return dict(_PAIR.findall(files("kvagents").joinpath("web/static/german.js").read_text(encoding="utf-8")))
+    parts = files("kvagents").joinpath("web/static/german").iterdir()
+    return dict(pair for part in parts for pair in _PAIR.findall(part.read_text(encoding="utf-8")))
 
 
 @dataclass(frozen=True, slots=True)

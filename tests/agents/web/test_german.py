@@ -13,7 +13,11 @@ from kvnode.model.sources import Quality
 from kvnode.model.wording import ADVICE, ADVICE_BY_CODE, CHECK_LOCAL_NAME, CHECK_NAME, Headline
 
 MODULES = sorted({*STATIC.glob("*.js"), *STATIC.glob("pages/*.js"), *STATIC.parents[1].glob("**/page/*.js")})
-PAIRS = re.findall(r'"([^"]+)": "([^"]+)"', (STATIC / "german.js").read_text(encoding="utf-8"))
+PAIRS = [
+    pair
+    for part in STATIC.glob("german/*.js")
+    for pair in re.findall(r'"([^"]+)":\s+"([^"]+)"', part.read_text(encoding="utf-8"))
+]
 GERMAN = dict(PAIRS)
 
 TOKEN = re.compile(
