@@ -44,14 +44,24 @@ async def reasons_of(client: Client, author: str, paths: Collection[Path]) -> li
         return []
 
 
-async def logbook_of(client: Client, path: Path, before: datetime, most: int, *, below: bool) -> list[dict[str, Any]]:
-    """Return the newest lines of the logbook before a time, from the first instance that answers. Raises KvError."""
-    arguments = {"path": str(path), "before": round(before.timestamp() * 1e3) * 1_000, "most": most, "below": below}
+async def logbook_of(
+    client: Client, path: Path, before: datetime, most: int, *, below: bool, since: datetime | None = None
+) -> list[dict[str, Any]]:
+    """Return the newest lines of the logbook in a period, from the first instance that answers. Raises KvError.
+
+    The period includes `since`, but not `before`. The time of the last line is the `before` of the next page.
+    """
+    start = 0 if since is None else _micros(since)
+    arguments = {"path": str(path), "before": _micros(before), "most": most, "below": below}
     for agent in await _series_agents(client):
         parts = await _ask(client, agent, "logbook", arguments, LOGBOOK_S)
         if parts is not None:
-            return [_logbook_row(line) for part in parts for line in part]
+            return [_logbook_row(line) for part in parts for line in part if line["time"] >= start]
     raise KvError("not_found", "there is no logbook, because no series agent is running")
+
+
+def _micros(time: datetime) -> int:
+    return round(time.timestamp() * 1e3) * 1_000
 
 
 def _logbook_row(line: dict[str, Any]) -> dict[str, Any]:

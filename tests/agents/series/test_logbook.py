@@ -335,6 +335,11 @@ async def test_it_survives_its_host_and_follows_a_rename_and_a_deletion(tmp_path
                 await until(causes, ["device", NIGHT])
         async with running(dial, tmp_path, host="second") as second:
             assert await logged(kv) == expected
+            end = datetime.now(UTC) + timedelta(hours=1)
+            last = (await logbook_of(kv, ROOT, end, 1, below=True))[0]
+            since = datetime.fromisoformat(last["time"])
+            assert (await logbook_of(kv, ROOT, end, 10, below=True, since=since))[0] == last
+            assert await logbook_of(kv, ROOT, end, 10, below=True, since=since + timedelta(milliseconds=1)) == []
             assert await Past(kv).paths("@.logbook.#") == []
             await call(kv, second, "rename", {"id": "a", "path": "home.lamp", "to": "home.light", "end": T0})
             assert await logged(kv) == [("home.light", *line[1:]) for line in expected]
