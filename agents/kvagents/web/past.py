@@ -12,12 +12,13 @@ from aiohttp import web
 from kvagents.web.arguments import MAX_PAGE, ack_of, dots_of, number_of, object_in, path_of, place_of, time_of
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvagents.web.zone import zone_for
 from kvnode.client import NotFound
 from kvnode.client.rows import details_row, recorded_row, written_row
 from kvnode.data.clock import SYSTEM
 
 if TYPE_CHECKING:
-    from kvagents.framework.past import Points
+    from kvagents.framework.past import Period, Points
 
 POINTS: Final = 1_000
 LINES: Final = 200
@@ -88,6 +89,19 @@ async def totals(request: web.Request, visitor: Visitor) -> web.Response:
     days = await Past(visitor.kv).totals(path, start, now, "day", zone=_zone_of(request))
     rows = [{"start": day.start, "value": day.value, "unit": day.unit, "covered": day.covered} for day in days]
     return answer({"rows": rows})
+
+
+async def period_in(request: web.Request, visitor: Visitor, default: str = "day") -> Period:
+    """Parse `period` from the query, in the calendar of `zone` or else of the house. Raises Problem."""
+    from kvagents.framework.past import period_of
+
+    zone = _zone_of(request)
+    if zone is None and (name := await zone_for(visitor)):
+        zone = ZoneInfo(name)
+    try:
+        return period_of(request.query.get("period", default), SYSTEM.now(), zone)
+    except ValueError as error:
+        raise Problem("bad_request", str(error)) from None
 
 
 def _zone_of(request: web.Request) -> ZoneInfo | None:

@@ -13,7 +13,8 @@ node and need no port. If no instance is running or knows the path, the node's o
 """
 
 from kvagents.framework.past.client import Past, PastChange, Spans, Total
+from kvagents.framework.past.periods import Period, period_of
 from kvagents.framework.past.points import MOST, Points
 from kvagents.framework.past.track import By, Span
 
-__all__ = ["MOST", "By", "Past", "PastChange", "Points", "Span", "Spans", "Total"]
+__all__ = ["MOST", "By", "Past", "PastChange", "Period", "Points", "Span", "Spans", "Total", "period_of"]

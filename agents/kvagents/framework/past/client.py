@@ -102,7 +102,7 @@ class Past:
             )
 
         arguments = {"start": since, "end": until, "most": most}
-        return await self._each("points", _paths(paths), arguments, wire.to_points, of_node)
+        return await self.each("points", _paths(paths), arguments, wire.to_points, of_node)
 
     async def spans(
         self, paths: Paths, start: datetime, end: datetime, by: By = "hour", *, zone: ZoneInfo | None = None
@@ -127,7 +127,7 @@ class Past:
             return Spans(wire.to_spans(reply["spans"]), reply["unit"], reply["record"])
 
         arguments = {"start": since, "end": until, "by": by, "zone": None if zone is None else zone.key}
-        return await self._each("spans", _paths(paths), arguments, read, of_node)
+        return await self.each("spans", _paths(paths), arguments, read, of_node)
 
     async def totals(
         self, path: Path | str, start: datetime, end: datetime, by: By = "hour", *, zone: ZoneInfo | None = None
@@ -152,7 +152,7 @@ class Past:
         async def interrupted(path: Path) -> _Page:
             raise KvError("no_answer", f"the series agent stopped answering while {path} was being read")
 
-        pages = list((await self._each("tracks", paths, {**arguments, "held": True}, _page, of_node)).values())
+        pages = list((await self.each("tracks", paths, {**arguments, "held": True}, _page, of_node)).values())
         heap = [(point[0], at, point[1]) for at, page in enumerate(pages) if (point := next(page[0], None))]
         heapify(heap)
         while heap:
@@ -160,7 +160,7 @@ class Past:
             yield PastChange(_time_of(time), paths[at], value)
             point = next(pages[at][0], None)
             if point is None and pages[at][1]:
-                more = await self._each("tracks", [paths[at]], {**arguments, "start": time + 1}, _page, interrupted)
+                more = await self.each("tracks", [paths[at]], {**arguments, "start": time + 1}, _page, interrupted)
                 pages[at] = more[paths[at]]
                 point = next(pages[at][0], None)
             if point is not None:
@@ -203,7 +203,7 @@ class Past:
                 found.update(*parts)
         return found
 
-    async def _each(
+    async def each(
         self,
         call: str,
         paths: Sequence[Path],

@@ -9,7 +9,7 @@ A counter that decreases was reset, replaced or misread: see :mod:`.gains`.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from datetime import datetime, timedelta, tzinfo
 from itertools import pairwise
 from operator import sub
@@ -24,7 +24,9 @@ DAY: Final = 24 * HOUR
 AMOUNT: Final = "amount"
 """The record type of an imported series whose values are quantities per period, such as kWh per quarter of an hour."""
 
-By = Literal["hour", "day", "month"]
+By = Literal["hour", "day", "week", "month", "year"]
+_STRIDES: Final = {"day": timedelta(1), "week": timedelta(7), "month": timedelta(31), "year": timedelta(366)}
+"""From the first day of a period to a day of the next."""
 
 
 class Track(NamedTuple):
@@ -172,7 +174,7 @@ def joined(spans: Sequence[Span], start: int, end: int, kind: str | None = None)
 
 
 def edges_of(start: int, end: int, by: By, zone: tzinfo | None = None) -> list[int]:
-    """Return the boundaries of the local hours, days or months covering `start` to `end`.
+    """Return the boundaries of the local hours, days, weeks, months or years covering `start` to `end`.
 
     The end of the last one is included. A day has 23 or 25 hours when clocks change.
     """
@@ -182,18 +184,17 @@ def edges_of(start: int, end: int, by: By, zone: tzinfo | None = None) -> list[i
         first = start - (local - begin) // timedelta(microseconds=1)
         hours = max(-(-(end - first) // HOUR), 1)
         return [first + number * HOUR for number in range(hours + 1)]
-    following: Callable[[datetime], datetime] = _next_month if by == "month" else _next_day
-    begin = begin.replace(hour=0, fold=0, day=1 if by == "month" else begin.day, tzinfo=zone)
+    begin = _first_day(begin.replace(hour=0, fold=0), by)
     edges = [micros(begin)]
     while edges[-1] < end or len(edges) < 2:
-        begin = following(begin)
+        begin = _first_day(begin + _STRIDES[by], by)  # calendar days, even across a clock change
         edges.append(micros(begin))
     return edges
 
 
-def _next_day(begin: datetime) -> datetime:
-    return begin + timedelta(days=1)  # a calendar day, even across a clock change
-
-
-def _next_month(begin: datetime) -> datetime:
-    return (begin + timedelta(days=32)).replace(day=1)
+def _first_day(day: datetime, by: By) -> datetime:
+    if by == "day":
+        return day
+    if by == "week":
+        return day - timedelta(days=day.weekday())
+    return day.replace(day=1, month=1 if by == "year" else day.month)
