@@ -1,0 +1,259 @@
+"""The energy, money and gaps of single series in each period of a bill.
+
+This goes through the pages of :mod:`..flows` one at a time, so that memory does not depend on the length of a period.
+The cost of a stretch is the sum of price times energy. With running totals, that is the sum of the total at each change
+of the price, times that change. A fixed price thus needs two numbers of a page, and a night rate two for each day.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from itertools import compress, pairwise
+from operator import itemgetter, mul, ne, sub
+from typing import Annotated, Any, Final, NamedTuple, Self
+from zoneinfo import ZoneInfo
+
+import msgspec
+
+from kvagents.framework.past import wire
+from kvagents.framework.past.energy.tariff import QUARTER_S, SIDES, Price, Recorded, Side, Timeline, stretches
+from kvagents.framework.past.flows import PAGE, QUARTER, QUARTERS, Flows, kwh_per_unit
+from kvagents.framework.past.track import SECOND
+from kvnode.core.path import Path
+from kvnode.model.units import scale_between
+
+MOST_PERIODS: Final = 10_000
+LAST_QUARTER: Final = 10_000_000
+"""In the year 2255."""
+_PRECISION: Final = 1e8
+"""Recorded prices are rounded to its inverse, or the noise of running totals would look like changes."""
+_CENTS: Final = frozenset({"c", "ct", "cent", "cents", "¢", "p", "rp", "öre", "øre"})
+
+Pages = Callable[[Sequence[Path], int], Awaitable[Mapping[Path, Flows]]]
+"""Loads one page of several series. Those of which nothing is known there may be missing."""
+Prices = list[float | None]
+
+
+class Meaning(NamedTuple):
+    """The unit and the record type of a series."""
+
+    unit: str | None
+    record: str
+
+
+class Query(msgspec.Struct):
+    """The periods between `edges`, which are quarter hours since 1970, and their prices."""
+
+    edges: Annotated[
+        list[Annotated[int, msgspec.Meta(ge=0, le=LAST_QUARTER)]], msgspec.Meta(min_length=2, max_length=MOST_PERIODS + 1)
+    ]
+    zone: str | None
+    prices: dict[Side, Timeline]
+    sides: dict[str, tuple[Side | None, Side | None]]
+    """For each path, the price of what flows forward, and of what flows backward."""
+
+    def __post_init__(self) -> None:
+        if self.edges != sorted(set(self.edges)):
+            raise ValueError("the edges must ascend")
+        if not all(self.prices.get(side) for side in SIDES):
+            raise ValueError("expected prices for buy and sell")
+
+    def recorded(self) -> set[Path]:
+        """Return the paths of recorded prices. Raises ValueError."""
+        prices = (price for timeline in self.prices.values() for _, price in timeline)
+        return {Path.parse(series.path) for price in prices for series in price.recorded}
+
+
+class Way(NamedTuple):
+    """One direction of a series, in each period. `money` leaves out the `unpriced` part of `kwh`."""
+
+    kwh: list[float]
+    money: list[float]
+    unpriced: list[float]
+
+
+class Sums(NamedTuple):
+    """One series, in each period. `missing_s` counts only the time that has passed."""
+
+    forward: Way
+    backward: Way
+    covered_s: list[float]
+    missing_s: list[float]
+
+    @classmethod
+    def empty(cls, periods: int) -> Self:
+        """Return zeros."""
+        return cls._of([[0.0] * periods for _ in range(8)])
+
+    def to_bytes(self) -> bytes:
+        """Pack them for a reply."""
+        columns = (*self.forward, *self.backward, self.covered_s, self.missing_s)
+        return b"".join(map(wire.packed, columns))
+
+    @classmethod
+    def from_bytes(cls, data: bytes) -> Self:
+        """Read the output of :meth:`to_bytes`."""
+        size = len(data) // 8
+        return cls._of([wire.unpacked(data[at : at + size]) for at in range(0, len(data), size)])
+
+    @classmethod
+    def _of(cls, columns: Sequence[list[float]]) -> Self:
+        return cls(Way(*columns[:3]), Way(*columns[3:6]), *columns[6:])
+
+
+class _Weights(NamedTuple):
+    """A factor for each quarter hour of a stretch, in the form that applies to running totals."""
+
+    totals_at_changes: Callable[[Sequence[float]], Any]
+    changes: list[float]
+
+    @classmethod
+    def of(cls, first: int, factors: Sequence[float]) -> Self | None:
+        """Take the factors from position `first` on. Returns None if they are all 0."""
+        if factors.count(factors[0]) == len(factors):
+            return cls(itemgetter(first, first + len(factors)), [-factors[0], factors[0]]) if factors[0] else None
+        before, after = [0.0, *factors], [*factors, 0.0]
+        is_change = list(map(ne, before, after))
+        places = compress(range(first, first + len(before)), is_change)
+        return cls(itemgetter(*places), list(map(sub, compress(before, is_change), compress(after, is_change))))
+
+    def applied(self, totals: Sequence[float]) -> float:
+        """Return the sum of each quarter hour's amount times its factor."""
+        return float(sum(map(mul, self.totals_at_changes(totals), self.changes)))
+
+
+class _Cut(NamedTuple):
+    """The part of a period that lies within one page, between two positions of that page."""
+
+    period: int
+    first: int
+    end: int
+    money: dict[Side, _Weights | None]
+    unpriced: dict[Side, _Weights | None]
+
+
+async def sums_of(
+    query: Query, paths: Sequence[Path], meanings: Mapping[Path, Meaning], pages: Pages, now: int
+) -> dict[Path, Sums]:
+    """Sum up those of `paths` that are a power or an energy. `meanings` also has the prices that may be used."""
+    factors = {path: factor for path in paths if (factor := kwh_per_unit(*meanings[path]))}
+    sides = {path: query.sides.get(str(path), (None, None)) for path in factors}
+    sums = {path: Sums.empty(len(query.edges) - 1) for path in factors}
+    pricing = _Pricing(query, meanings, pages, now)
+    end = min(query.edges[-1], now // QUARTER + 1)
+    for page in range(query.edges[0] // QUARTERS, -(-end // QUARTERS) if factors else 0):
+        loaded = await pages(list(factors), page)
+        wanted = {side for path in loaded for side in sides[path] if side}
+        prices = {side: await pricing.of_page(side, page) for side in wanted}
+        cuts = _cuts(query.edges, page, end, prices)
+        for path, flows in loaded.items():
+            _add_page(sums[path], flows, cuts, factors[path], sides[path])
+    passed_s = [max(min(until * QUARTER, now) - since * QUARTER, 0) // SECOND for since, until in pairwise(query.edges)]
+    for own in sums.values():
+        own.missing_s[:] = [max(missing, 0) for missing in map(sub, passed_s, own.covered_s)]
+    return sums
+
+
+def _cuts(edges: Sequence[int], page: int, end: int, prices: Mapping[Side, Prices]) -> list[_Cut]:
+    origin = page * QUARTERS
+    first, last = max(edges[0], origin), min(end, origin + QUARTERS)
+    cuts = []
+    for period in range(bisect_right(edges, first) - 1, bisect_right(edges, last - 1)):
+        cut = _Cut(period, max(edges[period], first) - origin, min(edges[period + 1], last) - origin, {}, {})
+        for side, of_page in prices.items():
+            own: list[Any] = of_page[cut.first : cut.end]
+            unknown = own.count(None)
+            if unknown == len(own):
+                cut.unpriced[side] = _Weights.of(cut.first, [1.0] * unknown)
+            elif unknown:
+                cut.unpriced[side] = _Weights.of(cut.first, [float(price is None) for price in own])
+                cut.money[side] = _Weights.of(cut.first, [price or 0.0 for price in own])
+            else:
+                cut.money[side] = _Weights.of(cut.first, own)
+        cuts.append(cut)
+    return cuts
+
+
+def _add_page(
+    sums: Sums, flows: Flows, cuts: Sequence[_Cut], factor: float, sides: tuple[Side | None, Side | None]
+) -> None:
+    for cut in cuts:
+        sums.covered_s[cut.period] += flows.covered_s[cut.end] - flows.covered_s[cut.first]
+    for way, totals, side in ((sums.forward, flows.forward, sides[0]), (sums.backward, flows.backward, sides[1])):
+        for cut in cuts:
+            amount = totals[cut.end] - totals[cut.first]
+            way.kwh[cut.period] += factor * amount
+            if not amount or side is None:
+                continue
+            if weights := cut.money.get(side):
+                way.money[cut.period] += factor * weights.applied(totals)
+            if weights := cut.unpriced.get(side):
+                way.unpriced[cut.period] += factor * weights.applied(totals)
+
+
+class _Pricing:
+    """Finds the price of each quarter hour."""
+
+    def __init__(self, query: Query, meanings: Mapping[Path, Meaning], pages: Pages, now: int) -> None:
+        self._timelines: Final = query.prices
+        self._zone: Final = None if query.zone is None else ZoneInfo(query.zone)
+        self._meanings: Final = meanings
+        self._pages: Final = pages
+        self._now: Final = now
+
+    async def of_page(self, side: Side, page: int) -> Prices:
+        prices: Prices = []
+        for first, end, price in stretches(self._timelines[side], page * QUARTERS, (page + 1) * QUARTERS):
+            prices += await self._of_stretch(price, first, end)
+        return prices
+
+    async def _of_stretch(self, price: Price, first: int, end: int) -> Prices:
+        prices: Prices | None = None
+        for series in price.recorded:
+            prices = _filled(prices, await self._recorded(series, first, end))
+            if None not in prices:
+                return prices
+        return _filled(prices, price.by_quarter(first, end, self._zone))
+
+    async def _recorded(self, series: Recorded, first: int, end: int) -> Prices:
+        path = Path.parse(series.path)
+        if not series.is_late:
+            return await self._means(path, first, end)
+        turn = (first // QUARTERS + 1) * QUARTERS
+        prices = await self._means(path, first, min(end + 1, turn))
+        if end == turn:
+            prices += await self._means(path, turn, turn + 1)
+        running = self._now // QUARTER - first
+        if 0 <= running < end - first:  # its price is not written yet, so the one before stands in
+            prices[running + 1] = prices[running]
+        return prices[1:]
+
+    async def _means(self, path: Path, first: int, end: int) -> Prices:
+        """Return the mean of a series in each of some quarter hours of one page."""
+        page, at = divmod(first, QUARTERS)
+        flows = None
+        if path in self._meanings and page * PAGE < self._now:
+            flows = (await self._pages([path], page)).get(path)
+        if flows is None:
+            return [None] * (end - first)
+        positive, negative, covered_s = (totals[at : at + end - first + 1] for totals in flows)
+        totals = list(map(sub, positive, negative)) if negative[-1] != negative[0] else positive
+        scale = _per_kwh(self._meanings[path].unit) * 3600 * _PRECISION
+        if covered_s[-1] - covered_s[0] == (end - first) * QUARTER_S:
+            scale /= QUARTER_S
+            return [((after - before) * scale + 0.5) // 1 / _PRECISION for before, after in pairwise(totals)]
+        steps = zip(map(sub, totals[1:], totals), map(sub, covered_s[1:], covered_s), strict=True)
+        return [(amount * scale / seconds + 0.5) // 1 / _PRECISION if seconds else None for amount, seconds in steps]
+
+
+def _filled(prices: Prices | None, others: Prices) -> Prices:
+    if prices is None or prices.count(None) == len(prices):
+        return others
+    return [other if price is None else price for price, other in zip(prices, others, strict=True)]
+
+
+def _per_kwh(unit: str | None) -> float:
+    """Return the factor that turns a price in a unit such as EUR/MWh or ct/kWh into one for a kWh."""
+    money, _, energy = (unit or "").partition("/")
+    return (0.01 if money.strip().lower() in _CENTS else 1) * (scale_between("kWh", energy.strip()) or 1)
