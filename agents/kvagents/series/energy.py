@@ -57,7 +57,9 @@ class EnergyAnswers:
         for path in paths:
             yield {"path": path, "sums": sums[path].to_bytes() if path in sums else None}
 
-    async def _pages(self, known: Mapping[Path, About], now: int, paths: Sequence[Path], page: int) -> dict[Path, Flows]:
+    async def _pages(
+        self, known: Mapping[Path, About], now: int, paths: Sequence[Path], page: int
+    ) -> dict[Path, Flows]:
         pages = {}
         for path in paths:
             track = await self._archive.read(path, page * PAGE, (page + 1) * PAGE + 1)

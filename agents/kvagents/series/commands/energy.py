@@ -48,9 +48,17 @@ async def energy(console: Console, *, period: str, by: By | None, site: Path | N
             kwh = "" if line in ("fee", "balance") else _number(amount.kwh)
             money = "" if amount.money is None else _number(amount.money)
             value: dict[str, Any] = {
-                **{"period": label, "start": row.start.isoformat(), "end": row.end.isoformat()},
-                **{"line": line, "path": path, "name": name, "kwh": amount.kwh, "money": amount.money},
-                **{"currency": bill.currency, "unpriced_kwh": amount.unpriced_kwh, "missing_s": amount.missing_s},
+                "period": label,
+                "start": row.start.isoformat(),
+                "end": row.end.isoformat(),
+                "line": line,
+                "path": path,
+                "name": name,
+                "kwh": amount.kwh,
+                "money": amount.money,
+                "currency": bill.currency,
+                "unpriced_kwh": amount.unpriced_kwh,
+                "missing_s": amount.missing_s,
             }
             table.append(((label, name, kwh, money, _remark(amount)), value))
     empty = "no device measures power or energy"

@@ -227,7 +227,7 @@ class _Books(msgspec.Struct):
 
 
 def fees_of(tariffs: Tariffs, edges: Sequence[int], now: int, zone: tzinfo | None) -> list[float]:
-    """Return the monthly fee of each period. Each day of a month has an equal share, of which what has passed counts."""
+    """Return the monthly fee of each period. The days of a month have equal shares, which count up to `now`."""
     fees = [0.0] * (len(edges) - 1)
     if not any(tariff.monthly_fee for tariff in tariffs.all):
         return fees

@@ -1,6 +1,6 @@
 """Finds the meters among a house's points, and what each of them measures. Pure.
 
-Only a measurement counts. A limit, a setpoint or a forecast has the unit of a power too, but no energy flows through it.
+Only a measurement counts. A limit, a setpoint or a forecast has the unit of a power too, but is no flow of energy.
 The owner's choice in ``web.energy`` comes first, then the parts of an energy manager's site, then guesses from names.
 """
 
@@ -168,10 +168,9 @@ def _with_site(meters: list[Meter], site: SiteMeters) -> list[Meter]:
     others = []
     for meter in meters:
         is_of_plant = meter.role is not Role.CONSUMER or "grid" in meter.path
-        if is_of_plant or (meter.device and meter.device.path in plant):
-            meter = replace(meter, role=Role.IGNORED)  # noqa: PLW2901 - the same meter, in another role
+        is_in_its_device = meter.device is not None and meter.device.path in plant
         if taken.isdisjoint(meter.power):
-            others.append(meter)
+            others.append(replace(meter, role=Role.IGNORED) if is_of_plant or is_in_its_device else meter)
     return [*own, *others]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import partial
@@ -18,7 +19,7 @@ from kvagents.framework.past.energy.settings import SETTINGS, Role, Settings, re
 from kvagents.framework.past.energy.sums import MOST_PERIODS, Meaning, Query, Sums, sums_of
 from kvagents.framework.past.energy.tariff import SIDES, Price, Recorded, Side, Timeline
 from kvagents.framework.past.flows import PAGE, QUARTER, Flows, flows_of
-from kvagents.framework.past.from_node import history_patterns, meaning_of, recorded
+from kvagents.framework.past.from_node import meaning_of, recorded
 from kvagents.framework.past.periods import Period, name_of
 from kvagents.framework.past.track import HOUR, SECOND, By, Track, micros
 from kvnode.client import Client, Refused
@@ -26,6 +27,7 @@ from kvnode.client.house import house_locale
 from kvnode.client.points import load_subtree, visible
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.data.system.local_zone import local_zone
 from kvnode.model.device_model import Devices, find_devices
 from kvnode.model.kinds import COUNTER, GAUGE
 from kvnode.model.locale import Locale
@@ -125,7 +127,7 @@ async def _read_devices(kv: Client) -> tuple[Points, Devices]:
 
 
 async def read_bill(kv: Client, house: House, period: Period, now: datetime, by: By | None = None) -> Bill:
-    """Compute the bill of a period, widened to whole quarter hours. Raises KvError, and ValueError if it is too long."""
+    """Compute the bill of a period, widened to whole quarter hours. Raises KvError and ValueError."""
     past = Past(kv, wall=lambda: now)
     parts = _Parts(period, by or period.by, micros(now), len(house.meters))
     lines = await _read_lines(kv, past, house, parts)
@@ -134,7 +136,9 @@ async def read_bill(kv: Client, house: House, period: Period, now: datetime, by:
         daily = await _read_lines(kv, past, house, days)
         if any(amount.is_booked for amount in daily.flows.get("import", ())):  # the books have no hours
             parts, lines = days, daily
-    periods = [(name_of(start, parts.by, period.zone), parts.local(start), parts.local(end)) for start, end in parts.spans]
+    periods = [
+        (name_of(start, parts.by, period.zone), parts.local(start), parts.local(end)) for start, end in parts.spans
+    ]
     fees = fees_of(house.settings.tariffs, parts.edges, parts.now, period.zone)
     rows, total = rows_of(lines, periods, fees)
     return Bill(
@@ -191,7 +195,7 @@ async def _read_lines(kv: Client, past: Past, house: House, parts: _Parts) -> Li
     meters = [meter for meter in house.meters if meter.role is not Role.IGNORED]
     sides = {path: pair for meter in meters for path, pair in sides_of(meter).items()}
     prices = {side: house.prices(side, parts.zone) for side in SIDES}
-    query = Query(parts.quarters, getattr(parts.zone, "key", None), prices, sides)
+    query = Query(parts.quarters, getattr(parts.zone, "key", None) or local_zone(), prices, sides)
     read = partial(_read_sums, past, _NodeHistory(kv, query, parts.now), query)
     first = [path for meter in meters for path in (*meter.counter, *meter.counter_out) or meter.paths]
     sums = await read(first)
@@ -246,7 +250,6 @@ class _NodeHistory:
         self._kv: Final = kv
         self._query: Final = query
         self._now: Final = now
-        self._patterns: list[Any] | None = None
         self._tracks: Final[dict[Path, Track]] = {}
         self._meanings: Final[dict[Path, Meaning]] = {}
 
@@ -258,18 +261,15 @@ class _NodeHistory:
         return (await sums_of(self._query, [path], self._meanings, self._pages, self._now)).get(path)
 
     async def _load(self, path: Path) -> bool:
-        try:
-            if self._patterns is None:
-                self._patterns = []
-                self._patterns = await history_patterns(self._kv)
-            if path not in self._tracks and any(pattern.matches(path) for pattern in self._patterns):
+        with suppress(Refused):
+            if path not in self._tracks and (await self._kv.history(path, limit=1)).past:
                 unit, _ = await meaning_of(self._kv, path)
                 self._tracks[path] = await recorded(self._kv, path, self._query.edges[0] * QUARTER)
                 self._meanings[path] = Meaning(unit, COUNTER if scale_between(unit, "kWh") else GAUGE)
-        except Refused:
-            return False
         return path in self._tracks
 
     async def _pages(self, paths: Sequence[Path], page: int) -> dict[Path, Flows]:
         begun = [path for path in paths if any(time < (page + 1) * PAGE for time in self._tracks[path].times[:1])]
-        return {path: flows_of(self._tracks[path], page, self._now, record=self._meanings[path].record) for path in begun}
+        return {
+            path: flows_of(self._tracks[path], page, self._now, record=self._meanings[path].record) for path in begun
+        }

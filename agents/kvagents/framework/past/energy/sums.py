@@ -46,7 +46,8 @@ class Query(msgspec.Struct):
     """The periods between `edges`, which are quarter hours since 1970, and their prices."""
 
     edges: Annotated[
-        list[Annotated[int, msgspec.Meta(ge=0, le=LAST_QUARTER)]], msgspec.Meta(min_length=2, max_length=MOST_PERIODS + 1)
+        list[Annotated[int, msgspec.Meta(ge=0, le=LAST_QUARTER)]],
+        msgspec.Meta(min_length=2, max_length=MOST_PERIODS + 1),
     ]
     zone: str | None
     prices: dict[Side, Timeline]
