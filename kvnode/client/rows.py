@@ -53,6 +53,13 @@ def _version_row(reading: Reading) -> dict[str, Any]:
     return row
 
 
+def late_row(version: Reading | Sibling | Change) -> dict[str, Any]:
+    """Return the time at which a late report was made; empty for a write that was not held up."""
+    from kvnode.data.lateness import delay_of, happened_at
+
+    return {"happened": rfc3339(happened_at(version.time, version.author))} if delay_of(version.author) else {}
+
+
 def lease_row(reading: Reading) -> dict[str, Any]:
     """Return the lease fields of a row; empty without a lease."""
     if reading.lease is None or reading.until is None:
@@ -129,6 +136,7 @@ def recorded_row(recorded: Recorded) -> dict[str, Any]:
         "author": version.author,
         "after": dict(recorded.after),
         "replaced_by": by,
+        **late_row(version),
     }
 
 
@@ -142,6 +150,7 @@ def point_row(state: PointState) -> dict[str, Any]:
         row["options"] = list(point.options)
     if state.reading is not None:
         row |= {"value": to_data(state.reading.value), "time": rfc3339(state.reading.time)}
+        row |= late_row(state.reading)
     if state.command is not None and state.result is not None:
         row["command"] = reading_row(state.command, conflict=False) | state.result.row()
     if decision := decision_row(state):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import re
+from datetime import datetime, timedelta
 from typing import Final
 
 from kvnode.codec.client_messages import LATE
@@ -27,6 +28,11 @@ def delay_of(author: str) -> float:
     """Return the seconds for which an author's event or write has been held up."""
     match = _DELAY.search(author) if LATE in author else None
     return float(match[1]) if match else 0.0
+
+
+def happened_at(written: datetime, author: str) -> datetime:
+    """Return when a report was made, given the time and the author of its write."""
+    return written - timedelta(seconds=delay_of(author))
 
 
 def delayed(author: str, delay_s: float) -> str:

@@ -1,6 +1,7 @@
 // Is all well? Who is at home, what is open, which lights are on, and what needs attention: for the house, and for a room.
 
-import { onHomeScreen, partOf } from "./devices.js";
+import { loadConflicts, openConflicts } from "./conflicts.js";
+import { House, nameOf, onHomeScreen, partOf } from "./devices.js";
 import { changed, live } from "./live.js";
 import { command, href, icon } from "./parts.js";
 import { pattern, split } from "./paths.js";
@@ -142,18 +143,31 @@ function alarmBanner(device) {
   return html`<div class="alarm" role="alert"><a href=${href(part.path)}>${icon("alert")}<b>${t(DANGERS[part.kind])}</b><span>${[device.room, device.name].filter(Boolean).join(", ")}</span></a></div>`;
 }
 
-/** The texts of the questions and errors that wait in the inbox. @returns {string[]} */
-const messages = () => [...openQuestions(), ...openErrors().filter((error) => !acknowledgement(error))].map(headline);
+/**
+ * The texts of the questions, errors and conflicts that wait in the inbox.
+ * @param {import("./live.js").Watch | null} watch its rows show a conflict before the server is asked again
+ * @returns {string[]}
+ */
+function messages(watch) {
+  const errors = openErrors().filter((error) => !acknowledgement(error));
+  const flagged = [...(watch?.rows.values() ?? [])].filter((row) => row.conflict).map((row) => row.path);
+  const conflicts = [...new Set([...(openConflicts() ?? []), ...flagged])].map(conflictInWords);
+  return [...[...openQuestions(), ...errors].map(headline), ...conflicts];
+}
+
+/** @param {string} path */
+const conflictInWords = (path) => (live.described(path) ? t("Conflict at {name}", { name: nameOf(path) }) : t("A value has conflicting versions."));
 
 /** The name of a device, and its room unless the name says it. @param {Device} device */
 const withRoom = ({ name, room }) => (name.toLowerCase().includes(room.toLowerCase()) ? name : `${name} (${room})`);
 
-/** @type {(devices: Device[]) => Answer} */
-function attention(devices) {
+/** @type {(devices: Device[], waiting: number) => Answer} */
+function attention(devices, waiting) {
   const alarmed = devices.filter(raisedAlarm);
   const listed = devices.filter(concernOf).sort((a, b) => urgencyOf(a) - urgencyOf(b));
-  const count = listed.length + messages().length;
+  const count = listed.length + waiting;
   const answer = { name: "attention", title: t("Attention"), devices: listed };
+  if (!count && !openConflicts()) return { ...answer, icon: "more", colour: "", text: "…" };
   if (!count) return { ...answer, icon: "good", colour: "", text: t("All is well") };
   const first = listed.length ? `${withRoom(listed[0])}: ${concernOf(listed[0])}` : t("1 message");
   const text = count > 1 ? `${first} ${t("and {count} more", { count: count - 1 })}` : first;
@@ -203,6 +217,12 @@ export class Overview {
     return this.#answers.find(({ name }) => name === this.#chosen)?.devices.slice(0, MOST_LISTED);
   }
 
+  /** The devices that need attention, or undefined unless the values of the whole house are here and current. */
+  get concerned() {
+    if (this.#devices.length && this.#doubt) return undefined;
+    return this.#answers.find(({ name }) => name === "attention")?.devices;
+  }
+
   closeList() {
     this.#chosen = "";
   }
@@ -222,13 +242,14 @@ export class Overview {
       this.#counted = summarised(this.#devices);
       this.#version = "";
       if (isComplete) this.#watchValues();
+      if (isComplete && !openConflicts()) loadConflicts().catch(() => {}); // the frame asks again
     }
-    const version = `${this.#watch?.isComplete ? this.#watch.version : "loading"} ${messages().length}`;
+    const version = `${this.#watch?.isComplete ? this.#watch.version : "loading"} ${messages(null).length} ${openConflicts()}`;
     if (version === this.#version) return;
     this.#version = version;
     const people = this.#devices.filter((device) => device.type === "person");
     const answers = [whoIsHome(people), doorsAndWindows(this.#counted.filter(isOpening)), lights(this.#counted.filter(isLamp))];
-    this.#answers = [...answers.filter((answer) => answer.devices.length), attention(this.#devices)];
+    this.#answers = [...answers.filter((answer) => answer.devices.length), attention(this.#devices, messages(this.#watch).length)];
   }
 
   #watchValues() {
@@ -260,7 +281,7 @@ export class Overview {
 
   /** @param {Answer} answer */
   #list({ name, title, text, devices }) {
-    const waiting = name === "attention" ? messages().slice(0, MOST_LISTED) : [];
+    const waiting = name === "attention" ? messages(this.#watch).slice(0, MOST_LISTED) : [];
     const remark = (/** @type {Device} */ device) => [device.room, name === "attention" ? concernOf(device) : ""].filter(Boolean).join(", ");
     return html`<section class="room listed">
       <header>
@@ -280,5 +301,33 @@ export class Overview {
     const concerned = this.#answers.find(({ name }) => name === "attention")?.devices ?? [];
     return html`${concerned.slice(0, MOST_LISTED).map(alarmBanner)}<div class="overview" role="group" aria-label=${t("Whole house")}>${this.#answers.map((answer) => this.#button(answer))}</div>
       ${chosen ? this.#list(chosen) : nothing}`;
+  }
+}
+
+/** The devices that need attention, for the inbox. Only operators can read the errors that say so. */
+export class Concerns {
+  /** @type {House | null} */
+  #house = null;
+  #overview = new Overview();
+
+  close() {
+    this.#house?.close();
+    this.#house = null;
+    this.#overview.close();
+  }
+
+  /** @param {unknown} otherwise is drawn once it is known that no device needs attention */
+  draw(otherwise) {
+    this.#house ??= new House();
+    this.#overview.follow(this.#house);
+    const devices = this.#house.isComplete ? this.#overview.concerned : undefined;
+    if (!devices) return nothing;
+    if (!devices.length) return otherwise;
+    const item = (/** @type {Device} */ device) => html`<li><a href=${href(device.main.path)}>${icon("alert")}${withRoom(device)}: ${concernOf(device)}</a></li>`;
+    return html`<section class="card">
+      <h2>${t("Devices")}</h2>
+      <ul class="list">${devices.slice(0, MOST_LISTED).map(item)}</ul>
+      ${devices.length > MOST_LISTED ? html`<p class="quiet">${t("and {count} more", { count: devices.length - MOST_LISTED })}</p>` : nothing}
+    </section>`;
   }
 }

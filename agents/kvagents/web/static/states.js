@@ -3,7 +3,7 @@
 import { partOf } from "./devices.js";
 import { live } from "./live.js";
 import { split } from "./paths.js";
-import { about, ago, plain, spoken, verdict, withUnit } from "./values.js";
+import { about, ago, plain, spoken, verdict, when, withUnit } from "./values.js";
 import { weekSummary } from "./week.js";
 import { t } from "./words.js";
 
@@ -124,8 +124,22 @@ export function movementOf(device) {
   return ["opening", "closing"].includes(movement) ? t(movement) : "";
 }
 
+/** When a value came about. For a late report, that is before its arrival. @param {{time?: string, happened?: string}} row */
+export const reportedAt = (row) => row.happened ?? row.time;
+
+/**
+ * Say how long a quality has lasted, as the end of its words. Other than for a loss or a fault, that is the value's age.
+ * @param {string} path
+ */
+export function qualityAge(path) {
+  /** @type {{quality?: string, since?: string, time?: string} | undefined} */
+  const row = live.judged(path);
+  if (row?.quality === "lost" || row?.quality === "fault") return row.since ? ` ${t("since {time}", { time: when(row.since, false) })} (${ago(row.since)})` : "";
+  return row?.time ? `, ${ago(reportedAt(row))}` : "";
+}
+
 /** @param {import("./live.js").Row | undefined} row */
-export const sirenWords = (row) => (row?.value === true ? t("set off {ago}", { ago: ago(row.time) }) : t("silent"));
+export const sirenWords = (row) => (row?.value === true ? t("set off {ago}", { ago: ago(reportedAt(row)) }) : t("silent"));
 
 /** @type {(device: Device, part: Part) => string} */
 function mainWords(device, part) {
@@ -134,7 +148,7 @@ function mainWords(device, part) {
   const value = plain(row?.value);
   if (part.kind === "week") return weekSummary(row, what);
   if (!row) return "";
-  if (isAction(part)) return t("pressed {ago}", { ago: ago(row.time) });
+  if (isAction(part)) return t("pressed {ago}", { ago: ago(reportedAt(row)) });
   if (what.isSiren) return sirenWords(row);
   if (device.type === "person") return value ? t("at home") : t("not at home");
   if (["motion", "presence"].includes(part.kind) && part.source) return value ? t("motion") : t("no motion");

@@ -106,7 +106,7 @@ function originInWords(origin, row, what) {
 }
 
 /** A value of the logbook in words. @param {string} path @param {any} value */
-function valueOf(path, value) {
+export function valueOf(path, value) {
   const what = about(path);
   if (what.kind?.type === "event" && value === true) return t("pressed");
   if (what.kindName === "week" && typeof value === "string") return /\baway /.test(value) ? t("new times, with an absence") : t("new times");

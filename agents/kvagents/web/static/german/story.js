@@ -80,4 +80,6 @@ export default {
   "Doors, windows": "Türen, Fenster",
   "All closed": "Alle geschlossen",
   "Lights": "Licht",
+  "A value has conflicting versions.": "Ein Wert hat widersprüchliche Versionen.",
+  "since {time}": "seit {time}",
 };
