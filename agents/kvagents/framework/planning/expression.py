@@ -300,6 +300,11 @@ def with_names(text: str, new_name: Callable[[str], str]) -> str:
     return _WORD.sub(lambda found: new_name(found["name"]) if found["name"] else found[0], text)
 
 
+def written_tree(text: str) -> ast.expr:
+    """Parse an expression without converting its literals and units. Raises :class:`ExpressionError`."""
+    return _parse(text, names_in(text))
+
+
 def _as_python(names: Collection[str], found: re.Match[str]) -> str:
     if found["operator"]:
         return f" {_SPELLINGS[found['operator']]} "

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from enum import Enum
 from typing import Any, Final
 
 from kvagents.rules.parsing.rule import Earlier, Rule, Step, Write
@@ -12,20 +13,34 @@ ALARMS: Final = ("leak", "flood", "smoke", "problem")
 """The kinds and names of sensors that can fall silent while the danger remains. Gas is a ``problem``."""
 
 
+class HoldEnd(Enum):
+    """The fate of a held device when its hold ends."""
+
+    STAYS = "stays as it is"
+    STAYS_UNLESS_WANTED = "stays as it is, unless another rule is active"
+    FOLLOWS_ELSE = "follows else, unless it is held by hand or another rule is active"
+    RETURNS = "returns to what people or rules last asked for"
+
+
 def ends_of_holds(rule: Rule) -> Iterator[str]:
     """Yield a sentence for each device that a safety rule holds."""
+    for path, end in hold_ends(rule):
+        yield f"when the hold ends, {path} {end.value}"
+
+
+def hold_ends(rule: Rule) -> Iterator[tuple[Path, HoldEnd]]:
+    """Yield one held value of each device that a safety rule holds, with its fate."""
     ends = _devices(rule.otherwise)
     for device, held in _held(rule).items():
         end = ends.get(device)
         if stays(rule, held):
-            unless = "" if reads_alarm(rule) else ", unless another rule is active"
-            yield f"when the hold ends, {held.path} stays as it is{unless}"
+            yield held.path, HoldEnd.STAYS if reads_alarm(rule) else HoldEnd.STAYS_UNLESS_WANTED
         elif end is not None and not isinstance(end.value, Earlier):
-            yield f"when the hold ends, {held.path} follows else, unless it is held by hand or another rule is active"
+            yield held.path, HoldEnd.FOLLOWS_ELSE
         elif end is not None or _returns(held):
-            yield f"when the hold ends, {held.path} returns to what people or rules last asked for"
+            yield held.path, HoldEnd.RETURNS
         else:
-            yield f"when the hold ends, {held.path} stays as it is"
+            yield held.path, HoldEnd.STAYS
 
 
 def reads_alarm(rule: Rule) -> bool:

@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.reasons import Because
 from kvagents.rules.parsing.rule import Rule, Step
 
 
@@ -36,7 +37,7 @@ def choose_case(
     start = 0
     for case in branch.cases:
         if case.condition is None or facts.holds(rule, case.condition, now, given):
-            text = "else" if case.condition is None else f"if {case.condition.text}"
+            text = Because.ELSE.text() if case.condition is None else Because.IF.text(case.condition.text)
             return text, [*following[start : start + case.size], *after]
         start += case.size
-    return "no case", list(after)
+    return Because.NO_CASE.text(), list(after)

@@ -11,6 +11,7 @@ from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import gestures, loop_guard
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.reasons import Because
 from kvagents.rules.model.running import GestureStart, Running
 from kvagents.rules.model.state import PendingSteps
 
@@ -50,7 +51,7 @@ class Repeats:
             return
         if state.repeat.due <= now:
             loop_guard.begin_chain(running)
-            self._steps.start(running, "do", "repeat", now, state.repeat.given)
+            self._steps.start(running, "do", Because.REPEAT.text(), now, state.repeat.given)
             interval = timedelta(seconds=rule.repeat_s)
             due = state.repeat.due + interval
             has_fallen_behind = due <= now + interval / 2

@@ -28,6 +28,7 @@ from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.current_run import QUESTION, UNKNOWN_AGE
 from kvagents.rules.model.facts import Facts, Undecided, Unknown
 from kvagents.rules.model.gaps import Gaps
+from kvagents.rules.model.reasons import Because
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import CONDITION
 from kvagents.rules.model.status import MISSED
@@ -142,19 +143,20 @@ class StateRules:
         """Check ``during``, and then ``until``, or else ``while`` and ``if``. Raises Unknown."""
         rule = running.rule
         state = running.state
+        during = Because.DURING.text(rule.during_text)
         if rule.during and not self._is_during(running, now):
-            running.status.note(cause=f"during {rule.during_text}", reason=f"it is not {rule.during_text}")
+            running.status.note(cause=during, reason=Because.OUTSIDE.text(rule.during_text))
             return False
         running.watch_clock(now)
         has_begun = state.active or state.lapsed
         if has_begun and rule.until is not None:
-            running.status.note(cause=f"until {rule.until.text}")
+            running.status.note(cause=Because.UNTIL.text(rule.until.text))
             is_over = self._facts.is_reached(rule, rule.until, state.since or now, now, {})
             running.status.on_result(rule.until, is_over)
             return not is_over or (rule.is_safety and self._would_cycle(rule, now))
-        running.status.note(cause=f"during {rule.during_text}", reason=f"it is {rule.during_text}")
+        running.status.note(cause=during, reason=f"it is {rule.during_text}")
         if rule.condition is not None:
-            running.status.note(cause=f"while {rule.condition.text}")
+            running.status.note(cause=Because.WHILE.text(rule.condition.text))
             if rule.until is not None and state.since is not None:
                 holds = self._facts.begins_again(rule, rule.condition, state.since, now)
             else:

@@ -8,6 +8,7 @@ from typing import Any
 
 from kvagents.framework.toolbox.inbox import is_answer
 from kvagents.rules.model.facts import Facts, time_values
+from kvagents.rules.model.reasons import OF_THE_SUN
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import TracedRun, answer_input, input_of
 from kvagents.rules.parsing.rule import ANSWER, SUN_NAMES
@@ -25,10 +26,7 @@ def trace(running: Running, did: str, why: str, facts: Facts, now: datetime, giv
             inputs[name] = input_of(rule.inputs[name], fact)
     if of_the_sun := SUN_NAMES.intersection(names) - rule.inputs.keys():
         for name, degrees in sorted(time_values(rule.place, of_the_sun, now).items()):
-            inputs[name] = {
-                "of": "the sun's height" if name == "sun" else "the sun's azimuth",
-                "value": round(degrees, 1),
-            }
+            inputs[name] = {"of": OF_THE_SUN[name], "value": round(degrees, 1)}
     if "value" in given:
         inputs["value"] = {"of": str(rule.source(given)), "value": given["value"], "time": now}
         if is_answer(rule.source(given), event := given["value"]):

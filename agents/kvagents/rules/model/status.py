@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.model.facts import INPUT_CODES, NOT_SET, Undecided, Unknown
+from kvagents.rules.model.reasons import Because
 from kvnode.data.clock import CLOCK
 
 MISSED: Final = "missed"
@@ -67,7 +68,8 @@ class Status:
 
     def on_result(self, condition: Expression, holds: bool) -> None:
         """Record the result of a condition as the `reason`."""
-        self.reason = f"{condition.text} is {'true' if holds else 'false'}"
+        code = Because.TRUE if holds else Because.FALSE
+        self.reason = code.text(condition.text)
 
     def on_unknown(self, unknown: Unknown) -> None:
         """Record the cause of a missing result as both the `reason` and the `error`."""

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Failed
 from kvagents.rules.page.checking import check, form, read_draft
+from kvagents.rules.page.describing import describe, runs
 from kvagents.rules.page.making import remote, scene, week
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.parsing.names import Names
@@ -74,6 +75,8 @@ def _meanings(config: Config, rule: Path, name: str) -> list[str]:
 CALLS: Final = {
     "replay": replay,
     "names": names,
+    "describe": describe,
+    "runs": runs,
     "form": form,
     "check": check,
     "scene": scene,

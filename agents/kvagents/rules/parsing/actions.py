@@ -30,8 +30,8 @@ from kvnode.model.weeks import WEEK
 MAX_STEPS: Final = 500
 ENDLESS_S: Final = 3650 * 86_400.0
 """The time limit of a wait that has none."""
-_COMPUTED: Final = re.compile(r"\{\{(?P<amount>.{1,1024}?)\}\} *(?P<unit>[a-z]+)", re.DOTALL)
-_WAIT: Final = re.compile(rf"(?:(?P<limit>{_COMPUTED.pattern}|[^']{{1,50}}?) or )?until (?P<test>.+)", re.DOTALL)
+COMPUTED_TIME: Final = re.compile(r"\{\{(?P<amount>.{1,1024}?)\}\} *(?P<unit>[a-z]+)", re.DOTALL)
+WAIT: Final = re.compile(rf"(?:(?P<limit>{COMPUTED_TIME.pattern}|[^']{{1,50}}?) or )?until (?P<test>.+)", re.DOTALL)
 _SHUT: Final = {"lock": True, "move": True, "cover": 0}
 """The value that locks or closes, by kind."""
 _SWITCHES: Final = ("light", "fan")
@@ -65,7 +65,7 @@ class Actions:
 
     def delay(self, given: Any) -> Step:
         """Parse ``20 min`` or ``{{ n }} min``, as a step without actions."""
-        if _COMPUTED.fullmatch(str(given)):
+        if COMPUTED_TIME.fullmatch(str(given)):
             return self._wait(given)
         return Step(read_seconds({self._key: given}, self._key))
 
@@ -74,7 +74,7 @@ class Actions:
         waiting = Step()
         for one in as_list(given):
             if isinstance(one, dict):
-                cases = self._cases(one)
+                cases = self.cases_of(one)
                 steps += self._branch(waiting, cases) if cases else [replace(waiting, acts=tuple(self._acts(one)))]
                 waiting = Step()
                 continue
@@ -90,7 +90,7 @@ class Actions:
             )
         return steps
 
-    def _cases(self, step: Mapping[Any, Any]) -> list[Mapping[Any, Any]]:
+    def cases_of(self, step: Mapping[Any, Any]) -> list[Mapping[Any, Any]]:
         """Return the cases of a step with ``if`` or ``choose``, and none for a map of actions."""
         listed = step.get("choose")
         if isinstance(listed, list) and listed and all(isinstance(case, dict) for case in listed):
@@ -127,9 +127,9 @@ class Actions:
     def _wait(self, given: Any) -> Step:
         """Parse ``20 min``, ``{{ n }} min``, ``until full`` or ``20 min or until full``, as a step without actions."""
         key = self._key
-        found = _WAIT.fullmatch(given) if isinstance(given, str) else None
+        found = WAIT.fullmatch(given) if isinstance(given, str) else None
         limit = given if found is None else found["limit"]
-        computed = _COMPUTED.fullmatch(str(limit))
+        computed = COMPUTED_TIME.fullmatch(str(limit))
         if computed is not None:
             limit = f"1 {computed['unit']}"
         try:
@@ -150,7 +150,7 @@ class Actions:
         for name, value in given.items():
             if name == "event":
                 yield from self._events(value)
-            elif name == "restore" and self._names_devices(value):
+            elif name == "restore" and self.names_devices(value):
                 for device in as_list(value):
                     yield from self._restore(device)
             elif value is None and str(name).isdigit():
@@ -196,7 +196,7 @@ class Actions:
             writes += [replace(write, dimming=Dimming(levels, lamp, group)) for write in self._set(target, value)]
         return writes
 
-    def _names_devices(self, value: Any) -> bool:
+    def names_devices(self, value: Any) -> bool:
         """Tell the action ``restore`` from a command to a value of that name."""
         return isinstance(value, (str, Path, list)) and word_of(value) is None and not self._names.is_known("restore")
 

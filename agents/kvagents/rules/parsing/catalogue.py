@@ -142,6 +142,11 @@ class Catalogue:
         device = self._finder.owner(path)
         return device is not None and device.type.name == "valve"
 
+    def is_sensor(self, path: Path) -> bool:
+        """Return True for a part of a device that only measures."""
+        device = self._finder.owner(path)
+        return device is not None and device.type.name == "sensor"
+
     def lamp(self, level: Path) -> Lamp:
         """Return the lamp that has this brightness."""
         device = self._finder.owner(level)

@@ -64,6 +64,38 @@ def _as_slip(problem: AttributeProblem, own: Mapping[str, Any]) -> AttributeProb
     return None if advice is None else AttributeProblem(key, advice)
 
 
+def read_at(own: Mapping[str, Any], names: Names) -> tuple[tuple[str, Moment | Every | FromValue], ...]:
+    """Parse the items of ``at``, each with its text. Raises AttributeProblem."""
+    given = own.get("at")
+    if not isinstance(given, (list, str, float, Path)) or not given:
+        return read_schedule(own, "at")
+    times: list[tuple[str, Moment | Every | FromValue]] = []
+    for item in as_list(given):
+        named = _time_from_value(names, str(item))
+        times += read_schedule({"at": item}, "at") if named is None else [(str(item), named)]
+    return tuple(times)
+
+
+def _time_from_value(names: Names, text: str) -> FromValue | None:
+    """Parse ``alarm - 20 min mon-fri``. Return None unless it begins with a path or a known name."""
+    name, _, rest = text.strip().partition(" ")
+    if name.isidentifier() and not rest[:1].isdigit() and names.is_known(name):
+        offset, days = split_days(rest)  # the value may be called weekend
+        text = f"{name} {offset}".strip()
+    else:
+        text, days = split_days(text)
+    found = _NAMED_TIME.fullmatch(text)
+    if found is None or not ("." in found["name"] or names.is_known(found["name"])):
+        return None
+    path = names.inputs[found["name"]] = names.reading("at", found["name"])
+    if names.domain(path).type not in (None, "text", "time"):
+        raise AttributeProblem("at", f"{path} is not a time: give it the kind time_of_day, or use when in place of at")
+    offset_s = read_seconds({"at": found["offset"] or 0}, "at")
+    if offset_s > MAX_OFFSET_S:
+        raise AttributeProblem("at", "the offset must be at most a day")
+    return FromValue(path, -offset_s if found["sign"] == "-" else offset_s, days)
+
+
 class _Reader:
     """Reads one entry."""
 
@@ -234,41 +266,15 @@ class _Reader:
         return tuple(scattered_span(span, spread_s, self._path) for span in spans) if spread_s else spans
 
     def _times(self, spread_s: float) -> tuple[tuple[str, Moment | Every | FromValue], ...]:
-        given = self._own.get("at")
-        if not isinstance(given, (list, str, float, Path)) or not given:
-            return read_schedule(self._own, "at")
-        times: list[tuple[str, Moment | Every | FromValue]] = []
-        for one in as_list(given):
-            named = self._time_from_value(str(one))
-            for text, time in read_schedule({"at": one}, "at") if named is None else [(str(one), named)]:
-                if not spread_s:
-                    times.append((text, time))
-                elif isinstance(time, Moment):
-                    times.append((text, scattered_moment(time, spread_s, self._path)))
-                else:
-                    raise AttributeProblem("random", f"it shifts only fixed and solar times, not {text}")
-        return tuple(times)
-
-    def _time_from_value(self, text: str) -> FromValue | None:
-        """Parse ``alarm - 20 min mon-fri``. Return None unless it begins with a path or a known name."""
-        name, _, rest = text.strip().partition(" ")
-        if name.isidentifier() and not rest[:1].isdigit() and self._names.is_known(name):
-            offset, days = split_days(rest)  # the value may be called weekend
-            text = f"{name} {offset}".strip()
-        else:
-            text, days = split_days(text)
-        found = _NAMED_TIME.fullmatch(text)
-        if found is None or not ("." in found["name"] or self._names.is_known(found["name"])):
-            return None
-        path = self._names.inputs[found["name"]] = self._names.reading("at", found["name"])
-        if self._names.domain(path).type not in (None, "text", "time"):
-            raise AttributeProblem(
-                "at", f"{path} is not a time: give it the kind time_of_day, or use when in place of at"
-            )
-        offset_s = read_seconds({"at": found["offset"] or 0}, "at")
-        if offset_s > MAX_OFFSET_S:
-            raise AttributeProblem("at", "the offset must be at most a day")
-        return FromValue(path, -offset_s if found["sign"] == "-" else offset_s, days)
+        times = read_at(self._own, self._names)
+        if not spread_s:
+            return times
+        scattered = []
+        for text, time in times:
+            if not isinstance(time, Moment):
+                raise AttributeProblem("random", f"it shifts only fixed and solar times, not {text}")
+            scattered.append((text, scattered_moment(time, spread_s, self._path)))
+        return tuple(scattered)
 
     def _pause(self) -> datetime | None:
         given = self._own.get("paused")

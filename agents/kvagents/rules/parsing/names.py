@@ -16,7 +16,7 @@ from kvagents.framework.planning.moments import DAYS
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.parsing.catalogue import PARTS, Catalogue, Selection, pattern_of
 from kvagents.rules.parsing.never_true import NEVER_TRUE, never_true
-from kvagents.rules.parsing.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
+from kvagents.rules.parsing.recent import CALL, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.parsing.rooms import HOME, Match
 from kvagents.rules.parsing.rule import (
     AGGREGATES,
@@ -50,10 +50,6 @@ _OWN_DOMAINS: Final = {
 _OF_NUMBERS: Final = ("min", "max", "mean")
 _YIELDING: Final = ("day_of_month", "month_of_year", "azimuth")
 """A declared value of such a name takes precedence."""
-_RECENT: Final = re.compile(
-    rf"""'[^']*'|"[^"]*"|(?<![\w.])(?P<how>{"|".join(FUNCTIONS)})\s*\((?P<arguments>[^()]*)\)"""
-)
-"""A text in quotes, or a call of a function of the past."""
 _NAME: Final = re.compile(r"[^\W\d]\w*(?:\.\w+)*")
 
 
@@ -369,7 +365,7 @@ class Names:
         for name in sorted(expression.used - self.recent.keys()):
             if name.startswith(FIELD) and self.when:
                 continue
-            if self._is_input(name):
+            if self.is_input(name):
                 self.inputs[name] = self._find(key, name)
             elif name in ("value", "old") and not self.when:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
@@ -397,7 +393,7 @@ class Names:
         if how is None:
             return call[0]
         name, comma, period = (part.strip() for part in call["arguments"].partition(","))
-        if not _NAME.fullmatch(name) or not self._is_input(name) or bool(comma) == (how == SINCE):
+        if not _NAME.fullmatch(name) or not self.is_input(name) or bool(comma) == (how == SINCE):
             example = "since(door)" if how == SINCE else f"{how}(temp, 24 h)"
             raise AttributeProblem(key, f"{call[0]}: write it as {example}, with the name of a value")
         path = self.reading(key, name)
@@ -413,7 +409,8 @@ class Names:
         self.recent[own] = Recent(how, path, period_s, is_counter, text=call[0])
         return own
 
-    def _is_input(self, name: str) -> bool:
+    def is_input(self, name: str) -> bool:
+        """Return True for a name of a value, and False for one of the language, such as ``hour``."""
         if name in UNANSWERED and self.answers:
             return self.is_known(name)
         if name == CAUSE and (len(self._causes) > 1 or len(self.edges) > 1):
@@ -426,7 +423,7 @@ class Names:
             return self._domain_of_recent(recent)
         if name.startswith(FIELD) and self.when:
             return None
-        if self._is_input(name):
+        if self.is_input(name):
             found = self._find(key, name) if "." in name or self.is_known(name) else None
         elif name in ("value", "old"):
             paths = list(self.when.values())
@@ -457,7 +454,7 @@ class Names:
         return _as_reading(domain) if is_reading else domain
 
     def _parsed(self, key: str, text: str, result: Domain) -> Expression:
-        source = _RECENT.sub(partial(self._name_of_recent, key), text)
+        source = CALL.sub(partial(self._name_of_recent, key), text)
         names = sorted(names_in(source)) or ["value"]
         domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
         with attribute_errors(key):
