@@ -35,6 +35,7 @@ from kvagents.framework.toolbox.origins import ALLOW
 from kvagents.series.admin import Admin
 from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan
+from kvagents.series.energy import EnergyAnswers
 from kvagents.series.expiry import ExpiryClock
 from kvagents.series.file import SYNC_S, File, opened
 from kvagents.series.folder import Folder
@@ -174,7 +175,7 @@ class Series(AgentKind[Target]):
         peers = Peers(file)
         with ExitStack() as stack:
             stack.enter_context(link.answering("logbook", LogbookReader(file, recorder.flush).logbook, public=True))
-            await _answer(stack, file, recorder, link)
+            await _answer(stack, file, recorder, link, self._wall)
             stack.enter_context(link.answering("inventory", admin.inventory, public=True))
             for call in (
                 admin.insert,
@@ -241,9 +242,8 @@ class Series(AgentKind[Target]):
             with ExitStack() as stack:
                 stack.callback(note, "")
                 if spec.answers and isinstance(remote, Readable):
-                    await _answer(
-                        stack, RemoteArchive(remote, names, recorder.recording.meanings, self._wall), recorder, link
-                    )
+                    archive = RemoteArchive(remote, names, recorder.recording.meanings, self._wall)
+                    await _answer(stack, archive, recorder, link, self._wall)
                 await send_forever(outbox, remote, link, note)
 
 
@@ -258,9 +258,12 @@ async def _report_problems(part: Recorder | Folder, link: Link, name: str, code:
         await part.problem_changed.wait()
 
 
-async def _answer(stack: ExitStack, archive: Archive, recorder: Recorder, link: Link) -> None:
+async def _answer(
+    stack: ExitStack, archive: Archive, recorder: Recorder, link: Link, wall: Callable[[], datetime]
+) -> None:
     answers = Answers(archive, recorder.flush)
-    for call in (answers.points, answers.spans, answers.tracks, answers.paths):
+    bills = EnergyAnswers(archive, recorder.flush, wall)
+    for call in (answers.points, answers.spans, answers.tracks, answers.paths, bills.energy):
         stack.enter_context(link.answering(call.__name__, call, public=True))
     await link.listening()
     link.facts(answers=True)

@@ -55,6 +55,7 @@ _OFFSET: Final = click.Option(
     ["--offset"], type=ParsedParam("duration", _offset), help='Compare with this much earlier: 7d, "1 year".'
 )
 _AGENT: Final = click.Option(["--agent"], metavar="NAME", help="The series agent, if there are several.")
+_BY: Final = click.Choice(("hour", "day", "week", "month", "year"))
 _FILE: Final = click.Path(dir_okay=False, path_type=FilePath)
 _FOLDER: Final = click.Path(file_okay=False, path_type=FilePath)
 
@@ -89,6 +90,21 @@ series = AgentGroup(
                     help="Comma-separated statistics (default: depends on the record type).",
                 ),
                 _OFFSET,
+            ],
+        ),
+        command(
+            "energy",
+            lazily("kvagents.series.commands.energy:energy"),
+            help="""Show the energy bill of a period: the grid, solar power, the battery and each consumer.
+
+            The meters and prices are those of the tab Energy.""",
+            examples=["kv series energy", "kv series energy 2026-12", "kv series energy 2026 --by month --format csv"],
+            params=[
+                click.Argument(["period"], default="month", required=False),
+                click.Option(["--by"], type=_BY, help="Show each part of the period."),
+                click.Option(
+                    ["--site"], type=PathParam(), metavar="DEST", help="The energy manager, if there are several."
+                ),
             ],
         ),
         command(
