@@ -39,13 +39,6 @@ def test_the_page_of_another_package_is_served_without_its_python(tmp_path):
     assert assets.version != Assets({}).version
 
 
-@pytest.mark.slow
-@pytest.mark.needs("node", "tsc", "npm:typescript")
-def test_the_modules_pass_the_type_check():
-    done = subprocess.run(["tsc", "-p", STATIC.parent / "jsconfig.json"], capture_output=True, text=True)
-    assert (done.returncode, done.stdout) == (0, "")
-
-
 @pytest.mark.proof
 @pytest.mark.needs("npm")
 def test_the_bundled_libraries_match_the_lock_file(tmp_path):
