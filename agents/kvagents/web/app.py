@@ -15,7 +15,9 @@ from aiohttp import web
 from kvagents.web import (
     answers,
     calls,
+    downloads,
     edits,
+    energy,
     entries,
     house,
     owntracks,
@@ -68,6 +70,8 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/series/{path:.*}"): past.series,
     ("GET", "/totals/{path:.*}"): past.totals,
     ("GET", "/logbook"): past.logbook,
+    ("GET", "/energy"): energy.bill,
+    ("POST", "/csv"): downloads.table,
     ("GET", "/conflicts"): house.conflicts,
     ("GET", "/status"): house.status,
     ("GET", "/doctor"): house.doctor,
