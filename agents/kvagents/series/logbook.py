@@ -1,16 +1,16 @@
 """The logbook: each change of a state or a setting, with its recorded cause and the rule's reason. Pure.
 
-The lines about PATH are the points of the series ``@.logbook.PATH``, each a :class:`Line` in JSON. They are therefore
-stored, exchanged between hosts and expired like any other points. A line carries the time of the write, so all
-instances agree on it. If they differ in what they knew, :mod:`.union` keeps the line with the cause.
+The lines about PATH are the points of the series ``@.logbook.PATH``, each a ``Line`` in JSON. They are therefore
+stored, exchanged between hosts and expired like any other points. A line has the time of the write, less any delay, so
+all instances agree on it. If they differ in what they knew, :mod:`.union` keeps the line with the cause.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Callable
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from typing import Any, Final
 
 import msgspec
@@ -18,16 +18,19 @@ from msgspec.structs import replace
 
 from kvagents.framework.past.track import DAY, HOUR, SECOND, micros
 from kvagents.series.catalogue import LONGEST_TEXT, Catalogue, recordable
+from kvagents.series.logbook_causes import TOGETHER, Output, Report
+from kvagents.series.logbook_lines import PAUSES, Line, continues
 from kvagents.series.meaning import LINES, About
 from kvagents.series.recording import Batch
 from kvagents.series.sampling import TimedValue
 from kvagents.series.union import MS
 from kvnode.client import Change
 from kvnode.core.path import Path, PathError
-from kvnode.model.causes import KVNODE, OBSERVED, UNKNOWN, Attribution, Reason, explain, logged_reason, run_behind
+from kvnode.data.lateness import happened_at
+from kvnode.model.causes import KVNODE, OBSERVED, UNKNOWN, Attribution, Reason, logged_reason, run_behind
 from kvnode.model.device_model.roles import role_of
-from kvnode.model.holds import DEVICE, ENDED, Decision, Mark, is_automatic
-from kvnode.model.outcomes import COMMANDS, Last, record_of
+from kvnode.model.holds import DEVICE, ENDED, Mark, is_automatic
+from kvnode.model.outcomes import COMMANDS, record_of
 from kvnode.model.points import Point
 from kvnode.model.sources import ACTION
 
@@ -38,73 +41,51 @@ CAUSES: Final = (RULES, COMMANDS)
 KEEP: Final = 31 * DAY
 MOST_PER_HOUR: Final = 120
 """The lines for one value. The last one says that more were left out."""
+MOST_STEPS: Final = 120
+"""The lines of one travel that count as one."""
+MOST_REVISED: Final = 16
+"""The lines for one value that may still get another cause."""
 MOST_INPUTS: Final = 8
 MOST_AWAITING: Final = 200
 """The lines of one rule that may still get their reason."""
-FURTHER: Final = "further"
-_REPORTS: Final = {"cover": timedelta(seconds=30), "percent": timedelta(seconds=30), "brightness": timedelta(seconds=5)}
-"""The kinds of values that travel, each with the longest time between two reports on its way."""
-DIMMING: Final = timedelta(seconds=2)
-"""Commands for a brightness that follow one another within this time are one movement."""
-TOGETHER: Final = timedelta(seconds=1)
-"""Two values of a device that change within this time come from one report."""
 _COLOURED: Final = object()
 """The value of the page of a colour temperature while its lamp shows a colour."""
 _TRAVEL_PARTS: Final = ("status", "movement", "move", "stop")
 
 
-class Line(msgspec.Struct, frozen=True, array_like=True):
-    """A value and its cause. `by` is empty if the cause is unknown. `inputs` are the paths and values that a rule read.
-
-    `sort` is ``changed``, ``asked`` for an action such as a door opener's, or ``busy`` at the limit of an hour.
-    A line of the sort ``further`` continues the travel of the line before it, and readers show only the last.
-    `cause` is a ``Reason``, unless `by` implies that: a command, a change at the device, or an unknown cause.
-    """
-
-    value: Any
-    by: str = ""
-    why: str = ""
-    inputs: tuple[tuple[str, Any], ...] = ()
-    sort: str = "changed"
-    cause: str = ""
-
-
-@dataclass(slots=True)
-class _Output:
-    """The entries that explain the value of an output."""
-
-    decision: Decision | None = None
-    last: Last | None = None
-    command: Change | None = None
-    """The last command. Without a record, it explains only the next change."""
-
-    def cause_of(self, value: Any) -> Attribution:
-        """Return the cause of a value that the output reports."""
-        command = self.command
-        is_answered = self.last is not None and (command is None or self.last.answers(command))
-        return explain(value, self.decision, command, self.last.result if self.last and is_answered else None)
-
-
 @dataclass(slots=True)
 class _Written:
-    """A line, with its cause."""
+    """A line, with its cause. `report` is the reading behind it, if a record may yet give that another cause."""
 
     path: Path
     time: int
     line: Line
     cause: Attribution
+    report: Report | None = None
 
 
 @dataclass(slots=True)
 class _Page:
-    """The newest line about one path, and the number of lines in its hour."""
+    """The newest lines about one path, and the number of lines in its hour."""
 
     value: Any = None
     time: int = 0
     count: int = 0
-    cause: Attribution = UNKNOWN
-    written: _Written | None = None
-    """The newest line, if this run has stored it."""
+    steps: int = 0
+    """The further lines of the present travel, which `count` leaves out."""
+    recent: deque[_Written] = field(default_factory=lambda: deque(maxlen=MOST_REVISED))
+    """The last lines that this run has stored, the oldest first."""
+
+    def on_line(self, time: int, line: Line) -> None:
+        """Count a line, and give it a time of its own."""
+        newest = self.recent[-1] if self.recent else None
+        is_step = newest is not None and continues(line, newest.line, time - newest.time)
+        self.steps = self.steps + 1 if is_step else 0
+        if time // HOUR != self.time // HOUR:
+            self.count = 0
+        if not 0 < self.steps <= MOST_STEPS:
+            self.count += 1
+        self.time = self.time + 1 if time // MS == self.time // MS else time
 
 
 class Logbook:
@@ -119,7 +100,7 @@ class Logbook:
         """The point of each command path."""
         self._recorded: Final[dict[Path, set[Path]]] = defaultdict(set)
         """The points of each record below ``@.commands``. Outputs with the same command path share one."""
-        self._outputs: Final[dict[Path, _Output]] = defaultdict(_Output)
+        self._outputs: Final[dict[Path, Output]] = defaultdict(Output)
         self._coloured: Final[dict[Path, datetime]] = {}
         """The time at which each lamp last reported a colour."""
         self._runs: Final[dict[str, Any]] = {}
@@ -206,48 +187,37 @@ class Logbook:
         if is_action and self._is_recorded(path) and not self._is_about_travel(point):
             self._add(path, command, Line(recordable(command.value), sort="asked"), _writer_of(command))
 
-    def _noted(self, path: Path, record: Change) -> None:
-        """Take the record of an output. A read-back may be written just before the record with its cause."""
+    def _noted(self, path: Path, item: Change) -> None:
+        """Take the record of an output, and correct the lines that it explains."""
         output = self._outputs[path]
-        output.decision = Decision.from_record(record.value)
-        output.last = Last.from_record(record.value)
-        written = self._pages[path].written if path in self._pages else None
-        if written is None or written.line.sort == "asked":
-            return
-        if written.cause.value == written.line.value:  # it has its own cause, and this is a later one
-            return
-        cause = output.cause_of(written.line.value)
-        is_in_time = micros((cause.time or record.time) - TOGETHER) <= written.time
-        fits = cause.value in (None, written.line.value) or cause.reason is Reason.LIMIT
-        if is_in_time and fits and cause != written.cause:
-            self._pages[path].cause = cause
-            self._attribute(written, cause)
+        record = output.on_record(item)
+        for written in self._pages[path].recent if path in self._pages else ():
+            if written.report is not None:
+                cause = output.revised(written.cause, written.report, record)
+                if cause != written.cause:
+                    self._attribute(written, cause)
 
     def _changed(self, point: Point, item: Change) -> None:
         page = self._pages.get(point.path)
         if page is not None and page.value == item.value and not point.is_event:
             return
-        cause = self._cause_of(point, item)
+        kind = point.kind_name if point.kind_name in PAUSES else None
+        report = None
+        if point.source is None:
+            cause = _writer_of(item)
+        elif point.source.set is None:
+            cause = UNKNOWN
+        else:
+            report = Report.of(item, travels=kind is not None)
+            previous = page.recent[-1].report if page is not None and page.recent else None
+            cause = self._outputs[point.path].on_report(report, previous)
         if point.kind_name == "colour_temp" and self._stands_for_a_colour(point, item, cause):
             self._pages.setdefault(point.path, _Page()).value = _COLOURED
             return
-        line = Line(item.value, sort="asked" if point.is_event else "changed")
+        line = Line(item.value, sort="asked" if point.is_event else "changed", kind=kind or "")
         if page is not None and page.value is _COLOURED:
             line = replace(line, sort="asked")  # the same white as before the colour is not a repetition
-        if page is not None and _continues(page, point, item, cause):
-            line = replace(line, sort=FURTHER)
-        self._add(point.path, item, line, cause)
-
-    def _cause_of(self, point: Point, item: Change) -> Attribution:
-        if point.source is None:
-            return _writer_of(item)
-        if point.source.set is None:
-            return UNKNOWN
-        output = self._outputs[point.path]
-        cause = output.cause_of(item.value)
-        if output.decision is None:
-            output.command = None
-        return cause
+        self._add(point.path, item, line, cause, report if line.is_change else None)
 
     def _stands_for_a_colour(self, point: Point, item: Change, cause: Attribution) -> bool:
         """Recognise the nearest white, which a lamp reports beside each colour."""
@@ -262,32 +232,29 @@ class Logbook:
             self._add(colour, item, Line(command.value, sort="asked"), cause)
         return True
 
-    def _add(self, path: Path, item: Change, line: Line, cause: Attribution) -> None:
-        time, is_new = micros(item.time), path not in self._pages
+    def _add(self, path: Path, item: Change, line: Line, cause: Attribution, report: Report | None = None) -> None:
+        is_new = path not in self._pages
         page = self._pages.setdefault(path, _Page())
         page.value = line.value
-        page.cause = cause
-        page.written = None
+        not_before = min(page.time, micros(item.time))  # a short delay is not marked, which must not swap two lines
+        time = max(micros(happened_at(item.time, item.author)), not_before)
         if is_new and (last := self._last(LOGBOOK / path)) is not None and time <= last.time:
             return  # an earlier run has seen this change
-        page.count = page.count + 1 if time // HOUR == page.time // HOUR else 1
-        page.time = page.time + 1 if time // MS == page.time // MS else time
+        page.on_line(time, _with_cause(line, cause))
         if page.count > MOST_PER_HOUR:
             return
         if page.count == MOST_PER_HOUR:
             line = replace(line, sort="busy")
-        page.written = _Written(path, page.time, line, cause)
-        self._attribute(page.written, cause)
+        page.recent.append(_Written(path, page.time, line, cause, report))
+        self._attribute(page.recent[-1], cause)
 
     def _attribute(self, written: _Written, cause: Attribution) -> None:
         """Store a line with this cause."""
-        by = _name_of(cause)
-        is_implied = logged_reason("", by) is cause.reason
         written.cause = cause
-        written.line = Line(written.line.value, by, sort=written.line.sort, cause="" if is_implied else cause.reason)
-        if by.startswith("rules/"):
+        written.line = _with_cause(written.line, cause)
+        if written.line.by.startswith("rules/"):
             written.line = self._explained(written)
-            self._awaiting[by].append(written)
+            self._awaiting[written.line.by].append(written)
         self._store(written)
 
     def _ran(self, rule: str, state: Any) -> None:
@@ -331,6 +298,14 @@ def _writer_of(item: Change) -> Attribution:
     return Attribution.of(item.author, item.principal, item.value, item.time)
 
 
+def _with_cause(line: Line, cause: Attribution) -> Line:
+    """Return a line with another cause, and without the reason of the former one."""
+    by = _name_of(cause)
+    is_implied = logged_reason("", by) is cause.reason
+    caused_at = micros(cause.time) if line.kind and cause.time is not None else 0
+    return replace(line, by=by, why="", inputs=(), cause="" if is_implied else cause.reason, caused_at=caused_at)
+
+
 def _name_of(cause: Attribution) -> str:
     """Name a program by its label, and a person by their login."""
     if cause.reason is Reason.DEVICE:
@@ -341,18 +316,6 @@ def _name_of(cause: Attribution) -> str:
         return KVNODE
     name = cause.by if cause.program else cause.user or cause.by
     return name[:LONGEST_TEXT]
-
-
-def _continues(page: _Page, point: Point, item: Change, cause: Attribution) -> bool:
-    """Return True if a blind or a dimmer is still on the way that its last line has begun."""
-    longest = _REPORTS.get(point.kind_name or "")
-    pause = timedelta(microseconds=micros(item.time) - page.time)
-    if longest is None or pause > longest or _name_of(cause) != _name_of(page.cause):
-        return False
-    if point.kind_name == "brightness" and pause < DIMMING:
-        return True
-    is_same_move = cause.time == page.cause.time or cause.reason in OBSERVED
-    return is_same_move and point.source is not None
 
 
 def _is_colour(value: Any) -> bool:

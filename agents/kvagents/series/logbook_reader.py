@@ -16,8 +16,10 @@ from kvagents.framework import Question
 from kvagents.framework.past.track import between
 from kvagents.series.answers import Time, checked
 from kvagents.series.file import File
-from kvagents.series.logbook import FURTHER, LOGBOOK, RULES, Line, path_in
+from kvagents.series.logbook import LOGBOOK, RULES, path_in
+from kvagents.series.logbook_lines import PAUSES, Line, continues
 from kvagents.series.store import Series, Store
+from kvagents.series.tables import NEVER
 from kvagents.series.union import MS
 from kvnode.core.path import Path
 
@@ -33,6 +35,7 @@ class _Query(msgspec.Struct):
     before: Time
     most: Annotated[int, msgspec.Meta(ge=1, le=MOST_LINES)]
     below: bool = True
+    is_moment: bool = False
 
 
 class LogbookReader:
@@ -49,7 +52,8 @@ class LogbookReader:
         top = Path.parse(query.path)
         logged = await self._file.use(lambda store: [Path(one[2:]) for one in store.series if one.is_below(LOGBOOK)])
         paths = await question.permitted([one for one in logged if one == top or (query.below and one.is_below(top))])
-        entries = await self._file.use(partial(newest, paths=paths, before=query.before, most=query.most))
+        read = partial(newest, paths=paths, before=query.before, most=query.most, is_moment=query.is_moment)
+        entries = await self._file.use(read)
         needed = {line.by: _state_of(line.by) for _, _, line in entries if line.why}
         needed |= {of: path_in(of) or needed.get(line.by) for _, _, line in entries for of, _ in line.inputs}
         visible = set(await question.permitted(list({path for path in needed.values() if path is not None})))
@@ -66,14 +70,19 @@ class LogbookReader:
             yield rows[at : at + PART]
 
 
-def newest(store: Store, paths: Sequence[Path], before: int, most: int) -> list[Entry]:
-    """Return `most` lines, newest first, and the rest of the last one's millisecond. Reads only the blocks it needs."""
+def newest(store: Store, paths: Sequence[Path], before: int, most: int, *, is_moment: bool = False) -> list[Entry]:
+    """Return `most` lines, newest first, and the rest of the last one's millisecond. Reads only the blocks it needs.
+
+    A travel that goes on after `before` belongs to a later page. If that `is_moment`, the travel counts up to then.
+    """
     found: list[Entry] = []
-    pages = [_ends_of_travels(_backwards(store, store.series[LOGBOOK / path], before)) for path in paths]
+    end = before if is_moment else min(before + max(PAUSES.values()), NEVER)
+    pages = [_ends_of_travels(_backwards(store, store.series[LOGBOOK / path], end)) for path in paths]
     for entry in merge(*pages, key=itemgetter(0), reverse=True):
         if len(found) >= most and entry[0] // MS != found[-1][0] // MS:
             break
-        found.append(entry)
+        if entry[0] < before:
+            found.append(entry)
     return found
 
 
@@ -91,16 +100,17 @@ def _backwards(store: Store, series: Series, before: int) -> Iterator[Entry]:
 
 
 def _ends_of_travels(entries: Iterator[Entry]) -> Iterator[Entry]:
-    """Leave out each line that a later one continues."""
-    is_continued = False
-    for time, path, line in entries:
-        if not is_continued:
-            yield time, path, replace(line, sort="changed") if line.sort == FURTHER else line
-        is_continued = line.sort == FURTHER
+    """Leave out each line that a later one continues, and the fields that only serve to tell."""
+    later: Entry | None = None
+    for entry in entries:
+        time, path, line = entry
+        if later is None or not continues(later[2], line, later[0] - time):
+            yield time, path, replace(line, sort="changed" if line.is_change else line.sort, kind="", caused_at=0)
+        later = entry
 
 
 def _repeats(line: Line, earlier: Line) -> bool:
-    return line.sort == "changed" and earlier.sort in ("changed", FURTHER) and line.value == earlier.value
+    return line.is_change and earlier.is_change and line.value == earlier.value
 
 
 def _state_of(by: str) -> Path | None:

@@ -16,7 +16,8 @@ from kvagents.framework.past.track import DAY, HOUR, SECOND
 from kvagents.series import edits, tables
 from kvagents.series.catalogue import Catalogue
 from kvagents.series.commands.common import call
-from kvagents.series.logbook import KEEP, LOGBOOK, MOST_PER_HOUR, Line, Logbook
+from kvagents.series.logbook import KEEP, LOGBOOK, MOST_PER_HOUR, Logbook
+from kvagents.series.logbook_lines import Line
 from kvagents.series.logbook_reader import newest
 from kvagents.series.meaning import LINES, About
 from kvagents.series.rule import Rule
