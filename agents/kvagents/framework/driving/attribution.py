@@ -78,6 +78,13 @@ def note_unexplained(part: PartState, value: Any, wall: datetime) -> None:
         part.causes.note_change(Attribution(Reason.UNKNOWN, value, wall))
 
 
+def note_last_step(part: PartState, before: Any) -> None:
+    """Let the cause of the value `before` also explain a last small step from there."""
+    current = part.causes.current
+    if current is not None and current.value == before:
+        part.causes.note_effect(current._replace(value=part.reports.value))
+
+
 def note_running_lease(part: PartState, lease: Command) -> None:
     """Credit a lease that an earlier run has carried out. The recorded cause lacks the lease's value."""
     current = part.causes.current
@@ -100,7 +107,8 @@ def note_origin(part: PartState, origin: Origin, before: Any, now: float, wall: 
     may_be_ours = is_first or now < part.causes.overtaken_at + BACKLOG_S
     effect = {Origin.GROUP: reports.group_effect, Origin.OTHER_PART: reports.part_effect}.get(origin)
     if effect is not None and effect.cause is not None:
-        part.causes.note_effect(effect.cause._replace(value=value))
+        is_sent_to_end = effect.end is not None and part.traits.profile.kind == "cover"
+        part.causes.note_effect(effect.cause._replace(value=effect.end if is_sent_to_end else value))
     elif origin is Origin.RETURN:
         part.causes.note_change(Attribution(Reason.OUTAGE, value, wall))
     elif origin is Origin.REVERSAL or (origin is Origin.PERSON and not may_be_ours):

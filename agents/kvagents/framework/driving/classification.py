@@ -17,7 +17,7 @@ from kvagents.framework.driving.part.reports import ExpectedChange
 from kvagents.framework.driving.part.travel import MOTOR_START_S, Travel, is_closer, usual_s
 from kvagents.framework.driving.parts import PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.profiles import TIMEOUT_S, TRAVEL_S
+from kvagents.framework.planning.profiles import TIMEOUT_S, TRAVEL_S, Profile
 from kvnode.model.causes import Attribution
 
 ECHO_S: Final = 5.0
@@ -141,13 +141,21 @@ def expect(part: PartState, value: Any, cause: Attribution, now: float) -> None:
     for other in part.others:
         implied = profile.power(value) if other is part.main else None
         until = now + profile.duration_s(value) + ECHO_S
-        other.reports.on_part_write(ExpectedChange(until, implied, cause._replace(via=part.traits.src)))
+        end = _end_of(profile, value) if other is part.main else None
+        other.reports.on_part_write(ExpectedChange(until, implied, cause._replace(via=part.traits.src), end))
+
+
+def _end_of(profile: Profile, value: Any) -> Any:
+    """Return the position to which a write sends a blind, or None if it does not say."""
+    if profile.kind == "move":
+        return _CLOSED if value else _OPEN
+    return value if profile.kind == "cover" and is_number(value) else None
 
 
 def _travel_to(part: PartState, value: Any, now: float) -> Travel | None:
     profile = part.traits.profile
     is_move = part.traits.profile.kind == "move"
-    end = (_CLOSED if value else _OPEN) if is_move else value
+    end = _end_of(profile, value) if is_move else value
     if not is_number(end):
         return None
     start = _position_of(part.main if is_move else part, now)
@@ -182,4 +190,5 @@ def effect_of(write: SharedWrite, implied: Any, now: float) -> ExpectedChange:
     """Return the effect that a write to a group has on a member's part, or the other way round."""
     duration_s = write.traits.profile.duration_s(write.delivery.value)
     cause = None if write.cause is None else write.cause._replace(via=write.traits.src)
-    return ExpectedChange(now + duration_s + (ECHO_S if implied is None else GROUP_S), implied, cause)
+    end = _end_of(write.traits.profile, write.delivery.value)
+    return ExpectedChange(now + duration_s + (ECHO_S if implied is None else GROUP_S), implied, cause, end)

@@ -56,8 +56,7 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         if written.writing is not None and is_its_effect:
             manual.choose_by_command(device, written, written.writing)  # a rule may react to the reading
     if is_expected:
-        attribution.note_expected(part, value, device.now, device.wall, has_changed=has_changed)
-        reports.on_arrival(device.now, profile)
+        _take_expected(device, part, before, has_changed=has_changed)
     elif has_changed and (before is not None or reports.travel is not None):
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
         attribution.note_origin(part, origin, before, now=device.now, wall=device.wall, is_first=is_first)
@@ -76,6 +75,20 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
             _confirm(device, affected)
     if device.safety.ruling is not None and (is_first or has_changed):
         device.safety.correct(part, before)
+
+
+def _take_expected(device: DeviceState, part: PartState, before: Any, *, has_changed: bool) -> None:
+    """Take the answer to a write, or a last step that is too small for a change, as a blind's from 98 to 100."""
+    reports = part.reports
+    profile = part.traits.profile
+    is_last_step = has_changed and reports.is_adopted and profile.is_close(reports.expected, before)
+    if is_last_step:
+        attribution.note_last_step(part, before)
+        if device.safety.ruling is None and not part.slots.has_standing_request:
+            part.slots.follow(before, reports.value)
+    else:
+        attribution.note_expected(part, reports.value, device.now, device.wall, has_changed=has_changed)
+    reports.on_arrival(device.now, profile)
 
 
 def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> bool:
@@ -119,7 +132,8 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
         group_events.follow_group(device, part)
     elif origin is Origin.OTHER_PART:
         if is_free and not part.slots.has_standing_request:
-            part.slots.remember(reports.value)
+            end = reports.part_effect.end
+            part.slots.remember(end if traits.profile.is_close(end, reports.value) else reports.value)
     elif origin is Origin.LOST_HOST:
         part.slots.remember(reports.value)
         manual.end_choice(device, device.choices.current.since)

@@ -114,7 +114,7 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
     power = write.traits.profile.power(write.delivery.value)
     for part in device.parts.values():
         effect = classification.effect_of(write, power if part is part.main else None, device.now)
-        effect = effect._replace(cause=Attribution(Reason.MEMBERS))  # any of them may be the last
+        effect = effect._replace(cause=Attribution(Reason.MEMBERS), end=None)  # any of them may be the last
         part.reports.on_part_write(effect, stops_motor=False)
         if groups.is_against(write, part):
             groups.give_way(part, device.sender)

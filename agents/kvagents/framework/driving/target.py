@@ -122,6 +122,17 @@ class Slots:
         """Set the value to go back to."""
         self.last_value.value = value
 
+    def follow(self, before: Any, value: Any) -> None:
+        """Replace a reported value that is remembered or kept. A value that a writer has asked for stays."""
+        for target in (self.last_value, self.request):
+            if (
+                target is not None
+                and target.cause is Cause.RESTORE
+                and target.command is None
+                and target.value == before
+            ):
+                target.value = value
+
     def fall_back(self, value: Any, reason: Reason, *, restores: bool) -> None:
         """Put the fail-safe value in force. A wish, a hand hold or a value to restore applies again afterwards."""
         if not (self.has_standing_request or restores):

@@ -19,6 +19,8 @@ class ExpectedChange(NamedTuple):
     until: float = -math.inf
     value: Any = None
     cause: Attribution | None = None
+    end: Any = None
+    """The position to which the write sends a blind, as Up does. It may be stopped before."""
 
 
 @dataclass(eq=False, slots=True)
@@ -29,6 +31,8 @@ class Reports:
     sent: Any = None
     """The value that the part was last given, by the agent or by someone else."""
     expected: Any = None
+    is_adopted: bool = False
+    """True if the expected value is one that the device has reported, rather than one that it was sent."""
     expected_since: float = -math.inf
     """The time of the write that the device has yet to answer."""
     is_silent: bool = False
@@ -44,6 +48,7 @@ class Reports:
     def on_write(self, value: Any, travel: Travel | None, now: float) -> None:
         """Expect the device to report this value, after a motor's `travel`."""
         self.expected = value
+        self.is_adopted = False
         self.expected_since = now
         self.travel = travel
 
@@ -128,6 +133,7 @@ class Reports:
         """Accept a value that does not come from the part's own write."""
         self.sent = self.value
         self.expected = self.value
+        self.is_adopted = True
         self.travel = None
 
     def on_operated(self, *, is_this_part: bool) -> None:
