@@ -182,4 +182,4 @@ def test_a_write_to_a_group_implies_values_at_its_members():
         assert [implied_by(write, part) for part in (lamp, level)] == values
     assert effect_of(shared(LIGHT, True), True, 100) == (115, True, None, None)
     effect = effect_of(shared(BLIND, 0)._replace(cause=UNKNOWN), None, 100)
-    assert effect == (225, None, UNKNOWN._replace(via=BLIND.src))
+    assert effect == (225, None, UNKNOWN._replace(via=BLIND.src), 0)
