@@ -15,12 +15,12 @@ if TYPE_CHECKING:
     from kvnode.core.effects import Notify
     from kvnode.data.checking.budget import Budget
     from kvnode.data.errors import Severity
+    from kvnode.data.text.prometheus import Metric
     from kvnode.security.rights import Rights
     from kvnode.security.trustset import TrustSet
 
     from .clients.rows import RowEncoder
     from .diagnosis.findings import Finding
-    from .diagnosis.metrics import Metric
 
 
 class AccessPolicy(Protocol):

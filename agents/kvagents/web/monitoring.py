@@ -1,4 +1,4 @@
-"""The routes for monitors: a health check without a login, and the node's metrics with one."""
+"""The routes for monitors: a health check without a login, and metrics and readings with one."""
 
 from __future__ import annotations
 
@@ -7,11 +7,14 @@ from typing import Final
 import anyio
 from aiohttp import web
 
-from kvagents.web.visitors import Visitors
-from kvnode.client import Client, KvError
+from kvagents.web.reading_metrics import metrics_of_readings, readings_in
+from kvagents.web.visitors import Visitor, Visitors
+from kvnode.client import Client, KvError, Reading
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+from kvnode.data.text.prometheus import CONTENT_TYPE, render
 
 ANSWER_S: Final = 5.0
-METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
 def add_routes(app: web.Application, kv: Client, visitors: Visitors) -> None:
@@ -24,11 +27,24 @@ def add_routes(app: web.Application, kv: Client, visitors: Visitors) -> None:
         return web.Response(status=503, text="not ok; run kv doctor on this host\n")
 
     async def metrics(request: web.Request) -> web.Response:
-        text = await (await visitors.of(request)).kv.inspection.metrics()
-        return web.Response(body=text.encode(), headers={"Content-Type": METRICS_TYPE})
+        visitor = await visitors.of(request)
+        text = await visitor.kv.inspection.metrics() + await _readings(visitor)
+        return web.Response(body=text.encode(), headers={"Content-Type": CONTENT_TYPE})
 
     app.router.add_get("/healthz", health)
     app.router.add_get("/metrics", metrics)
+
+
+async def _readings(visitor: Visitor) -> str:
+    """Read on the visitor's own connection, so that the node leaves out all that they may not read."""
+    index = visitor.feeds.index()
+    with index.used():
+        await index.loaded()
+        values: dict[Path, Reading | None] = dict.fromkeys(readings_in(index.points))
+        for top in {Path(path[:1]) for path in values}:
+            async with visitor.kv.tree(top) as rows:
+                values |= {row.path: row async for row in rows if row.path in values}
+        return render(metrics_of_readings(index.points, index.devices, values, SYSTEM.now()))
 
 
 async def _is_well(kv: Client) -> bool:

@@ -10,10 +10,10 @@ from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.system.versions import version_on_disk
+from kvnode.data.text.prometheus import Metric
 from kvnode.model.hosts import CATCHING_UP, HOST_DOWN
 from kvnode.model.lead import BAD_LINK
 from kvnode.node.diagnosis.findings import Finding
-from kvnode.node.diagnosis.metrics import Metric
 from kvnode.node.driver import Driver
 
 from .findings import of_installation, of_losses, of_witnesses

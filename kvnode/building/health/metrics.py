@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kvnode.data.errors import ErrorRecord, Severity
+from kvnode.data.text.prometheus import Labels, Metric, by_label, counter, gauge
 from kvnode.model.health import HostHealth
 from kvnode.model.sources import Quality
-from kvnode.node.diagnosis.metrics import Labels, Metric, by_label, counter, gauge
 
 
 def metrics_of_house(

@@ -15,7 +15,7 @@ from kvnode.core.entry import encode_record
 from kvnode.core.messages import KeyRange
 from kvnode.core.path import key_range_end, path_key
 from kvnode.core.reconcile import MOST_RANGES, tell_prints
-from kvnode.node.diagnosis.metrics import Metric, render
+from kvnode.data.text.prometheus import Metric, render
 from kvnode.node.driver import Driver
 from kvnode.store.base import StoreError
 

@@ -13,8 +13,9 @@ from kvnode.core.effects import Notify
 from kvnode.core.messages import Event
 from kvnode.core.peer_state import PeerState
 from kvnode.data.text.plural import counted
+from kvnode.data.text.prometheus import Metric
 from kvnode.node.application import Application
-from kvnode.node.diagnosis.metrics import Metric, metrics_of, reasons_not_ready
+from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
 from kvnode.node.driver import Driver
 from kvnode.node.membership import OPERATOR, Caller, Membership
 from kvnode.transport.connection import Connection

@@ -18,6 +18,7 @@ from kvnode.data.clock import system_time_source
 from kvnode.data.schemas import read_schema
 from kvnode.data.system.redact import Redactor, is_secret_name, secret_keys
 from kvnode.data.system.versions import installed_version, is_compiled
+from kvnode.data.text.prometheus import render
 from kvnode.node.application import HealthContributor
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
@@ -33,7 +34,7 @@ from kvnode.transport.address import Address
 
 from . import facts, findings
 from .findings import ClockFacts, Finding
-from .metrics import metrics_of, render
+from .metrics import metrics_of
 from .needs import node_label
 
 Status = Mapping[str, Any]

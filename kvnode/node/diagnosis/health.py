@@ -20,9 +20,8 @@ import anyio
 import h11
 from anyio.abc import ByteStream, SocketAttribute, TaskStatus
 
+from kvnode.data.text.prometheus import CONTENT_TYPE, Metric, render
 from kvnode.transport.address import Address
-
-from .metrics import CONTENT_TYPE, Metric, render
 
 MAX_CONNECTIONS: Final = 32
 MAX_HEADER_BYTES: Final = 8_192

@@ -10,9 +10,9 @@ import anyio
 import pytest
 from anyio.abc import SocketStream
 
+from kvnode.data.text.prometheus import gauge
 from kvnode.node.diagnosis import health
 from kvnode.node.diagnosis.health import MAX_CONNECTIONS, MAX_HEADER_BYTES, Probes, serve_health
-from kvnode.node.diagnosis.metrics import gauge
 from kvnode.transport.address import parse_address
 from tests.harness.inprocess import WAIT_S
 

@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from kvnode.node.diagnosis.metrics import Metric, counter, gauge, metrics_of, reasons_not_ready, render
+from kvnode.data.text.prometheus import Metric, counter, gauge, render
+from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
 
 
 def test_families_with_and_without_labels() -> None:
