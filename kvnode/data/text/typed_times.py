@@ -10,11 +10,12 @@ from datetime import UTC, datetime, time, timedelta, tzinfo
 from typing import Final
 
 from .times import DurationError, parse_duration
+from .zone_names import ABBREVIATIONS
 
 _DATE: Final = re.compile(r"(\d{1,4})([-./])(\d{1,2})\2(\d{1,4})(?:[T,\s]+(\d{1,2})(:[\d:.,]+)\s*([AP]M)?\s*(.*))?")
 _MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC")
 _MONTH_NAME: Final = re.compile(rf"(?:(\d\d?)[-. ]+)?({'|'.join(_MONTHS)})[A-Z]*[-. ]+(?:(\d\d?),? )?(\d{{4}})")
-_ZONES: Final = {"UTC": "Z", "GMT": "Z", "UHR": "", "CET": "+01", "MEZ": "+01", "CEST": "+02", "MESZ": "+02"}
+_ZONES: Final = {"UTC": "Z", "GMT": "Z", "UHR": ""} | {name: f"{one.hours:+03}" for name, one in ABBREVIATIONS.items()}
 _MONTH: Final = re.compile(r"(\d{4})-(\d{1,2})")
 _LONG: Final = re.compile(r"(\d+) ?(day|week|month|year|y)s?")
 _DAYS: Final = {"day": 1, "week": 7}
@@ -81,7 +82,7 @@ def parse_time(text: str, is_day_first: bool | None = None) -> datetime:
     hours = int(hour or 0)
     if half:
         hours = hours % 12 + (12 if half == "PM" else 0)
-    zone = _ZONES[zone] if zone in _ZONES else re.sub(r"^(UTC|GMT)| [A-Z]+$", "", zone)
+    zone = _ZONES.get(zone.strip("()"), re.sub(r"^(UTC|GMT)| [A-Z]+$", "", zone))
     days, hours = (1, 0) if hours == 24 else (0, hours)
     return datetime.fromisoformat(f"{year}-{month:0>2}-{day:0>2}T{hours:02}{rest}{zone}") + timedelta(days=days)
 

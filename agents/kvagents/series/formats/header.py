@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import tzinfo
 from itertools import islice, takewhile
 from typing import Final
 
@@ -20,9 +21,16 @@ from kvagents.series.formats.cells import UNIT
 from kvagents.series.formats.time_columns import CLOCK, DATE, NUMBER, PERIOD, TimeColumn, choose, shape_of, time_columns
 from kvagents.series.formats.titles import Title, read_title, time_title, whole_title
 from kvnode.data.text import csv_text
+from kvnode.data.text.zone_names import zone_in
 
 SAMPLE_ROWS: Final = 20
 _UNIT_CELL: Final = re.compile(rf"[(\[].*[)\]]|{UNIT}|-|")
+_ZONE_LABEL: Final = re.compile(
+    r"(?i)time[ _]?zone|zeitzone|tijdzone|fuseau|\b(times?|zeiten|zeitangaben)( are| sind)? in\b"
+)
+_TIME_OF_DAY: Final = re.compile(r"(?<![-+\d])\d\d?:\d\d")
+_AS_A_ZONE: Final = re.compile(r"\([^()]*\)|\[[^\[\]]*\]|\w+ ?/ ?\w+|\bin \S+")
+"""The places in a title line where a word such as BST is a zone, and not a part of a name."""
 
 
 @dataclass(slots=True)
@@ -35,6 +43,8 @@ class Header:
     titles: list[Title]
     times: list[int] = field(default_factory=list)
     """The columns that together hold the time."""
+    zone: tzinfo | None = None
+    """The zone of their times, if their titles or a line above them name one."""
 
     @property
     def columns(self) -> list[int]:
@@ -80,7 +90,16 @@ def find_header(lines: Iterable[str], hints: Hints) -> Header:
     _add_times_by_content(header, _timed(rows, hints), hints)
     _tell_apart(header, rows)
     _check(header, hints)
+    named = [header.titles[at].zone for at in header.times] + list(map(_zone_of_times, head[: header.line - 1]))
+    header.zone = next(filter(None, named), None)
     return header
+
+
+def _zone_of_times(line: str) -> tzinfo | None:
+    """Return the zone that a title line gives to the table. One after a time of day belongs to that time alone."""
+    if found := _ZONE_LABEL.search(line):
+        return zone_in(line[found.end() :])
+    return None if _TIME_OF_DAY.search(line) else zone_in(" ".join(_AS_A_ZONE.findall(line)))
 
 
 def _candidates(head: Sequence[str], hints: Hints) -> Iterator[Header]:

@@ -49,7 +49,7 @@ def read_csv(lines: Lines, hints: Hints) -> Iterator[Row]:
     values = (split_unit(cells[at])[0] for cells in rows for at in columns)
     decimal = hints.decimal or decimal_mark(values, None if header.delimiter == ";" else ".")
     habits = _habits(header.records(lines()), header, hints)
-    zone = hints.zone or next(filter(None, (header.titles[at].zone for at in header.times)), None)
+    zone = hints.zone or header.zone
     timelines: dict[object, Timeline] = defaultdict(lambda: Timeline(zone, habits.is_backwards))
     paths = header.having("path")
     unit_columns = _unit_columns(header, habits)
@@ -165,16 +165,20 @@ def _habits(records: Iterable[tuple[int, list[str]]], header: Header, hints: Hin
 
 def read_jsonl(lines: Iterable[str], hints: Hints) -> Iterator[Row]:
     """Parse one object per line, with time, path, value and an optional unit."""
-    timelines: dict[str, Timeline] = defaultdict(lambda: Timeline(hints.zone))
+    timelines: dict[str, Timeline] = {}
     for number, line in enumerate(lines, 1):
         if not line.strip():
             continue
         with hints.record(number):
             try:
-                given = {read_title(key).role: value for key, value in json.loads(line).items()}
+                fields = {read_title(key): value for key, value in json.loads(line).items()}
+                given = {title.role: value for title, value in fields.items()}
                 when, value, unit = str(given.get("time") or given["date"]), given["value"], given.get("unit")
             except (ValueError, AttributeError, KeyError, RecursionError):
                 raise ValueError("expected one JSON object per line, with time, path and value") from None
             path = str(given.get("path") or "")
+            if path not in timelines:
+                zones = {title.role: title.zone for title in fields}
+                timelines[path] = Timeline(hints.zone or zones.get("time") or zones.get("date"))
             time = timelines[path].place(read_datetime(when, hints.time_format))
             yield Row(path, time, value, str(unit) if unit else None)

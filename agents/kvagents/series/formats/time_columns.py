@@ -16,7 +16,9 @@ CLOCK: Final = "clock"
 DATE_AND_CLOCK: Final = "date and clock"
 NUMBER: Final = "number"
 """A Unix time or a date such as 20260131, which might also be a reading or a serial number."""
-PERIOD: Final = re.compile(r"(.*?\d:\d\d(?::\d\d)?)(?: (?:-|\u2013|bis|to) .*\d:\d\d.*)|(\d\d?:\d\d)-\d\d?:\d\d")
+PERIOD: Final = re.compile(
+    r"(.*?\d:\d\d(?::\d\d)?(?: \(?[A-Z]{3,4}\)?)?)(?: (?:-|\u2013|bis|to) .*\d:\d\d.*)|(\d\d?:\d\d)-\d\d?:\d\d"
+)
 _CLOCK: Final = re.compile(r"(?i)[0-2]?\d:[0-5]\d(:[0-5]\d)?( ?[ap]m| uhr)?")
 _NUMBER: Final = re.compile(r"[12]\d{9}(\d{3}|\.\d+)?|20\d{6}(\d{4}|\d{6})?")
 _START: Final = re.compile(r"(?i)start|begin|d[ée]but|vanaf|(?<![a-z])(from|von|van|od|fra|från|desde)(?![a-z])")

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, timedelta, timezone, tzinfo
+from datetime import tzinfo
 from functools import lru_cache
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from kvagents.series.formats.cells import UNIT
+from kvnode.data.text.zone_names import zone_in
 
 _TIME_WORDS: Final = {
     "date": "date|datum|day",
     "time": "time(?:stamp)?|lastchanged|(?:uhr)?zeit(?:stempel|punkt|raum)?|tijd(?:stip)?|horodat(?:ag)?e|heure",
     "start": "start|from|von|ab|beginn?|van(?:af)?|début",
     "end": "ende?|to|bis|until|stop|tot|fin",
-    "filler": "intervall?|period|local|reading|mess|ablese|unix|epoch|of|and|de|at|utc|gmt|ces?t|mes?z",
+    "filler": "intervall?|period|local|reading|mess|ablese|unix|epoch|of|and|de|at|utc|gmt|bst|[ce]es?t|[mo]es?z",
 }
 _TIME_TITLE: Final = re.compile("(?:" + "|".join(f"(?P<{name}>{words})" for name, words in _TIME_WORDS.items()) + ")+")
 _ROLES: Final = {
@@ -62,11 +62,11 @@ def read_title(cell: str) -> Title:
     time = _TIME_TITLE.fullmatch(word[:60])
     if detail is not None and _QUALIFIER.fullmatch(detail) and not time:
         return whole_title(cell)
-    if time and (detail is None or _TIME_DETAIL.fullmatch(detail) or _zone(cell)):
+    if time and (detail is None or _TIME_DETAIL.fullmatch(detail) or zone_in(cell)):
         if time["end"] and not time["start"]:
-            return Title(cell, "end", zone=_zone(cell))
+            return Title(cell, "end", zone=zone_in(cell))
         if time["date"] or time["time"] or time["start"]:
-            return Title(cell, "date" if time["date"] and not time["time"] else "time", zone=_zone(cell))
+            return Title(cell, "date" if time["date"] and not time["time"] else "time", zone=zone_in(cell))
     if _ROLES.get(word) == "value" or detail is None:
         return Title(name, _ROLES.get(word) or ("label" if _LABEL.fullmatch(word) else None), _unit(name, detail))
     if _SHELLY_AMOUNT.fullmatch(cell) and " Wh " in cell:  # the brackets hold the phase
@@ -81,7 +81,7 @@ def whole_title(cell: str) -> Title:
 
 def time_title(cell: str, role: str) -> Title:
     """Return a column that is known to hold times, whatever its title says."""
-    return Title(cell, role, zone=_zone(cell))
+    return Title(cell, role, zone=zone_in(cell))
 
 
 def usual_spelling(unit: str) -> str:
@@ -103,15 +103,3 @@ def holds_amounts(name: str, unit: str | None, has_periods: bool) -> bool:
     if unit == "Wh" and _SHELLY_AMOUNT.fullmatch(name):
         return True
     return has_periods and bool(unit and _QUANTITY.fullmatch(unit)) and not _READING.search(name)
-
-
-def _zone(title: str) -> tzinfo | None:
-    if found := re.search(r"(?i)(?:utc(?!h)|gmt)(?: ?([-+])(\d\d?)(?::?(\d\d))?)?", title):
-        offset = timedelta(hours=int(found[2] or 0) % 24, minutes=int(found[3] or 0) % 60)
-        return timezone(-offset if found[1] == "-" else offset) if offset else UTC
-    if found := re.search(r"[(\[]([A-Z]\w+/[\w/-]+)[)\]]", title):
-        try:
-            return ZoneInfo(found[1])
-        except (ZoneInfoNotFoundError, OSError, ValueError):
-            return None
-    return None
