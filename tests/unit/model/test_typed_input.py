@@ -33,7 +33,7 @@ IN_FAHRENHEIT = Field(THERMOSTAT, shown_unit="°F")
         ("1,5e-7", GERMAN, 1.5e-7),
         ("18446744073709551615", NUMBER, 18446744073709551615),
         ("1,5 kW", Field(Domain(unit="W")), 1500),
-        ("1,5", Field(Domain(unit="W"), shown_unit="kW"), 1500),
+        ("1,5", Field(Domain(unit="W"), shown_unit="kW"), 1500.0),
         ("21,5°", Field(THERMOSTAT), 21.5),
         ("21.5c", Field(THERMOSTAT), 21.5),
         ("70", IN_FAHRENHEIT, 21.0),
