@@ -34,7 +34,7 @@ _WORDINGS: Final = {
     "device": "at the device",
     "members": "follows its members",
     "limit": "its limit",
-    "rule": r"rules/\S+ (set|asked for) it",
+    "rule": r"the rule \S+ (set|asked for) it",
     "controller": r"/\S+ set it",
     "person": "(set|asked for) it",
 }
@@ -85,5 +85,5 @@ def _state_of(path: Path, points: Points, readings: Mapping[Path, Reading], now:
 def _told(time: float, reader: str, path: str, value: Any, sentence: str) -> Told:
     clause = sentence.partition(";")[0]
     cause = next((name for name, words in _WORDINGS.items() if re.search(words, clause)), "unknown")
-    rule = re.search(r"rules/house\.(\w+)", clause)
+    rule = re.search(r"rule house\.(\w+)", clause)
     return Told(time, reader, path, value, cause, "" if rule is None else rule[1])

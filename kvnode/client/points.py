@@ -18,13 +18,15 @@ from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, is_for_door
 from kvnode.model.device_model.functions import whole_of
 from kvnode.model.device_model.model import Device
+from kvnode.model.fencing import DEPOSED
 from kvnode.model.groups import Group, Member, reading_of
-from kvnode.model.holds import HOLDS, Decision
+from kvnode.model.holds import HOLDS, Decision, Intent, Mark
 from kvnode.model.kinds import device_types
 from kvnode.model.outcomes import Outcome, Result, record_of
 from kvnode.model.points import TYPES, Point, Points, may_be_part
 from kvnode.model.quality import Verdict
 from kvnode.model.sources import STATUS, Source, agent_path, declaration_in
+from kvnode.model.trial import HELD_BACK
 from kvnode.model.with_groups import WithGroups
 
 from .entries import Entries
@@ -316,7 +318,19 @@ async def read_point(client: Entries, path: Path) -> PointState:
     result = None if command is None else points.result(path, command, now)
     if result is not None and command is not None and _awaits_its_agent(points, path, command, now):
         result = Result(Outcome.PENDING, result.message)
+    if result is not None and command is not None and _is_met_anyway(command, result, reading):
+        result = Result(Outcome.DONE)
     return PointState(point, reading, verdict, command, result, decision, safety)
+
+
+def _is_met_anyway(command: Reading, result: Result, reading: Reading | None) -> bool:
+    """Return True for a rule's wish that has given way to a choice of the same value, which nobody calls overruled.
+
+    The record says so all the same, since the choice stays in force.
+    """
+    is_overruled_wish = result.outcome is Outcome.OVERRULED and Mark.of(command.author).intent is Intent.WISH
+    has_the_value = reading is not None and reading.value == command.value
+    return is_overruled_wish and has_the_value and result not in (DEPOSED, HELD_BACK)
 
 
 def _awaits_its_agent(points: Points, path: Path, command: Reading, now: datetime) -> bool:

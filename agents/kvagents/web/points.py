@@ -13,6 +13,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Outcome, Result
 from kvnode.client.api import WRITE_TIMEOUT_S
+from kvnode.client.points import main_part
 from kvnode.client.rows import point_row
 from kvnode.core.path import Path
 
@@ -28,7 +29,7 @@ async def why(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET why/PATH``: the cause that ``kv why`` shows."""
     from kvnode.cli.commands.why_cause import cause_of
 
-    path = place_of(request)
+    path = await main_part(visitor.kv, place_of(request))
     current = (await visitor.kv.history(path, limit=1)).current
     return answer((await cause_of(visitor.kv, path, current[0].version if current else None)).row())
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import UTC, datetime, tzinfo
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
@@ -14,14 +14,15 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 from kvnode.model.causes import KVNODE, Attribution, Reason
 from kvnode.model.holds import DEVICE
 
 from .history import is_recorded, no_past, shown, time_in
-from .why_answer import answer, clock, sentence, writer_of
-from .why_cause import cause_of
+from .why_answer import about_part, answer, clock, sentence, writer_of
+from .why_cause import cause_of, in_words
 
 if TYPE_CHECKING:
     from kvnode.cli.output.render import Output
@@ -69,6 +70,7 @@ async def why(console: Console, path: Path, at: str | None) -> None:
 
     For a device's value, the answer is the cause that its agent has recorded, such as a command, a hold or a fail-safe
     value. A rule, a controller or a calendar adds its reason. The value's quality and last command follow.
+    Other parts of the device, such as a lamp's brightness, are explained too if they have another cause.
 
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
@@ -121,33 +123,68 @@ async def _explain_group(out: Output, client: Client, found: History, members: l
 
 
 async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
-    from .why_agents import logbook_of
+    from .why_agents import line_at
 
-    if at > datetime.now(UTC):
+    if at > SYSTEM.now():
         raise CliError("--at: that time has not come yet; for last night, write: yesterday 23:15", Exit.USAGE)
-    lines = await logbook_of(client, path, at + timedelta(milliseconds=1), 1, below=False)
-    if not lines:
+    line = await line_at(client, path, at)
+    if line is None:
         raise CliError(
             f"the logbook has nothing on {path} up to then; for readings, see kv series query", Exit.NOT_FOUND
         )
-    return lines[0]
+    parts = await _logged_parts(client, path, line, at)
+    return line | {"parts": parts} if parts else line
+
+
+async def _logged_parts(client: Client, path: Path, line: dict[str, Any], at: datetime) -> list[dict[str, Any]]:
+    """Return the lines of the device's other parts at a time, as far as they have another cause than `line`."""
+    from .why_agents import line_at
+    from .why_parts import device_at, is_news, is_switched_off, label_of, other_controls
+
+    device = await device_at(client, path)
+    if device is None or is_switched_off(device, path, line["value"]):
+        return []
+    lines: list[dict[str, Any]] = []
+    for part in other_controls(device, path):
+        its_line = await line_at(client, part.path, at)
+        if its_line is None:
+            continue
+        if is_news(_origin_in(its_line), map(_origin_in, [line, *lines])):
+            lines.append(its_line | {"part": label_of(part)})
+        if is_switched_off(device, part.path, its_line["value"]):
+            break
+    return lines
+
+
+def _origin_in(line: dict[str, Any]) -> Attribution:
+    by = "" if line["by"] == KVNODE else line["by"]
+    return Attribution(Reason(line["cause"]), time=datetime.fromisoformat(line["time"]), by=by)
 
 
 def past_answer(line: dict[str, Any], zone: tzinfo | None) -> str:
     """Word the cause in a line of the logbook."""
     time = clock(datetime.fromisoformat(line["time"]), datetime.now(UTC), zone)
-    origin = Attribution(Reason(line["cause"]), by="" if line["by"] == KVNODE else line["by"])
-    said = sentence(origin, line["value"], line["by"], time)
+    said = sentence(_origin_in(line), line["value"], line["by"], time)
     if line["sort"] == "asked" and line["by"]:  # an action is logged whatever its outcome
-        said = f"{line['by']} asked for it {time}"
+        said = f"{in_words(line['by'])} asked for it {time}"
     return f"{said} ({line['why']})" if line["why"] else said
 
 
 def _past_lines(line: dict[str, Any], zone: tzinfo | None) -> list[str]:
+    parts = line.get("parts", ())
+    clauses = [about_part(part["part"], part["value"], past_answer(part, zone)) for part in parts]
+    lines = [f"{line['path']} = {short_value(line['value'])}: {'; '.join([past_answer(line, zone), *clauses])}"]
+    lines += _past_details(line, zone)
+    for part in parts:
+        lines.append(f"  part      {part['path']} = {short_value(part['value'])}")
+        lines += [f"  {detail}" for detail in _past_details(part, zone)]
+    return lines
+
+
+def _past_details(line: dict[str, Any], zone: tzinfo | None) -> list[str]:
     time = datetime.fromisoformat(line["time"])
     by = {"": "unknown", DEVICE: "no command: it was changed at the device, or by another controller"}
     lines = [
-        f"{line['path']} = {short_value(line['value'])}: {past_answer(line, zone)}",
         f"  since     {time.astimezone(zone):%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
         f"  by        {by.get(line['by'], line['by'])}",
     ]

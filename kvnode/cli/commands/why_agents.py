@@ -53,10 +53,20 @@ async def logbook_of(
     """
     start = 0 if since is None else _micros(since)
     arguments = {"path": str(path), "before": _micros(before), "most": most, "below": below}
+    return [_logbook_row(line) for line in await _ask_logbook(client, arguments) if line["time"] >= start]
+
+
+async def line_at(client: Client, path: Path, time: datetime) -> dict[str, Any] | None:
+    """Return the line with the value that a path had at a time, even on a blind's way. Raises KvError."""
+    arguments = {"path": str(path), "before": _micros(time) + 1_000, "most": 1, "below": False, "is_moment": True}
+    return next(map(_logbook_row, await _ask_logbook(client, arguments)), None)
+
+
+async def _ask_logbook(client: Client, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
     for agent in await _series_agents(client):
         parts = await _ask(client, agent, "logbook", arguments, LOGBOOK_S)
         if parts is not None:
-            return [_logbook_row(line) for part in parts for line in part if line["time"] >= start]
+            return [line for part in parts for line in part]
     raise KvError("not_found", "there is no logbook, because no series agent is running")
 
 

@@ -6,10 +6,11 @@ from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.output.render import short_value
+from kvnode.data.lateness import happened_at
 from kvnode.model.causes import Attribution, Reason
 from kvnode.model.outcomes import unmarked
 
-from .why_cause import Cause, decider
+from .why_cause import Cause, decider, in_words
 
 if TYPE_CHECKING:
     from kvnode.client import Sibling
@@ -58,15 +59,23 @@ def _who(author: str, principal: str | None) -> str:
 def answer(version: Sibling | None, cause: Cause, now: datetime, zone: tzinfo | None) -> str:
     """Say in one sentence who or what has caused a value, when, and what is wrong with it, if anything."""
     clauses = [] if version is None else _origin(version, cause, now, zone)
+    for part in cause.parts:
+        clauses.append(about_part(part.label, part.version.value, _origin(part.version, part.cause, now, zone)[0]))
     if (last := cause.last_write) is not None and last.time is not None:
         time = clock(last.time, now, zone)
         clauses.append(f"its agent stopped {time}, and sent the fail-safe value {short_value(last.value)}")
     is_unmet = cause.result is not None and not cause.result.is_carried_out
     if cause.command is not None and is_unmet and not _was_held_off(cause):
-        clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({cause.result})")
+        outcome = in_words(str(cause.result))
+        clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({outcome})")
     if cause.verdict is not None and not cause.verdict.is_fresh:
         clauses.append(f"it is {cause.verdict}")
     return "; ".join(clauses)
+
+
+def about_part(label: str, value: Any, cause: str) -> str:
+    """Word the clause for another part of the device."""
+    return f"its {label} is {short_value(value)}: {cause}"
 
 
 def _was_held_off(cause: Cause) -> bool:
@@ -79,24 +88,28 @@ def _was_held_off(cause: Cause) -> bool:
 
 def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) -> list[str]:
     origin = cause.origin
-    written = clock(version.time, now, zone)
     if origin is None:
         verb = "set" if cause.verdict is None else "reported"
         if version.deleted:
             verb = "deleted"
         who = _actor(cause, _who(unmarked(version.author), version.principal))
-        return [f"{who} {verb} it {written}{_grounds(cause)}"]
+        return [f"{who} {verb} it {_happened(version, now, zone)}{_grounds(cause)}"]
     decision = cause.decision
-    holds = [decider(decision, now)] if decision.get("level") in ("safety", "hand") else []
+    holds = [in_words(decider(decision, now))] if decision.get("level") in ("safety", "hand") else []
     if holds and origin.reason in (Reason.HOLD, Reason.SAFETY) and origin.by == decision["who"]:
         return holds
     if origin.reason is Reason.UNKNOWN:
-        return [f"{writer_of(version)} reported it {written}, and the cause is unknown", *holds]
-    time = written if origin.time is None else clock(origin.time, now, zone)
+        reporter = _who(unmarked(version.author), version.principal)
+        return [f"{reporter} reported it {_happened(version, now, zone)}, and the cause is unknown", *holds]
+    time = _happened(version, now, zone) if origin.time is None else clock(origin.time, now, zone)
     is_safety_rule = decision.get("level") == "safety"
     who = _who(origin.by, origin.user) if is_safety_rule else _actor(cause, _who(origin.by, origin.user))
     grounds = "" if is_safety_rule else _grounds(cause)
     return [sentence(origin, version.value, who, time) + grounds, *holds]
+
+
+def _happened(version: Sibling, now: datetime, zone: tzinfo | None) -> str:
+    return clock(happened_at(version.time, version.author), now, zone)
 
 
 def sentence(origin: Attribution, value: Any, who: str, time: str) -> str:
@@ -106,7 +119,7 @@ def sentence(origin: Attribution, value: Any, who: str, time: str) -> str:
         form = _WITHOUT_AUTHOR.get(origin.reason, form)
     is_elsewhere = origin.value is not None and origin.value != value
     it = f"it to {short_value(origin.value)}" if is_elsewhere else "it"
-    text = form.format(who=who, it=it, time=time, value=short_value(value))
+    text = form.format(who=in_words(who), it=it, time=time, value=short_value(value))
     return text if origin.via is None else f"{text}, through {origin.via}"
 
 

@@ -6,11 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kvnode.cli.commands.hold import time_left
 from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path, PathError, Pattern
+from kvnode.data.lateness import happened_at
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 from kvnode.model.causes import Attribution, Reason, explain, run_behind
@@ -22,6 +23,20 @@ if TYPE_CHECKING:
 
 RULES: Final = Path(("@", "rules"))
 _AUTHOR: Final = "rules/"
+
+
+class OtherPart(NamedTuple):
+    """Another part of the same device, whose value has a cause of its own."""
+
+    label: str
+    version: Sibling
+    cause: Cause
+
+    def row(self) -> dict[str, Any]:
+        """Return the machine-readable form. It always has an origin."""
+        version = self.version
+        row = {"path": str(version.path), "value": to_data(version.value)}
+        return row | self.cause.row() | {"origin": self.cause.origin_of(version).row()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +56,11 @@ class Cause:
     """The cause of an output's value. None for any other point."""
     last_write: Attribution | None = None
     """The fail-safe value that an output was sent at a stop, while its reading is from before."""
+    parts: Sequence[OtherPart] = ()
+
+    def origin_of(self, version: Sibling) -> Attribution:
+        """Return the recorded cause of a version. A value without a device is caused by its write."""
+        return self.origin or Attribution.of(version.author, version.principal, version.value, version.time)
 
     def row(self) -> dict[str, Any]:
         """Return the machine-readable form; empty if the cause is unknown."""
@@ -55,6 +75,8 @@ class Cause:
             out["agent"] = {"name": self.agent, "reasons": list(self.reasons)}
         if self.rule is not None:
             out["rule"] = {"name": self.rule, "run": to_data(dict(self.run)) if self.run else None}
+        if self.parts:
+            out["parts"] = [part.row() for part in self.parts]
         return out
 
     def lines(self, now: datetime) -> Iterator[str]:
@@ -69,6 +91,12 @@ class Cause:
             yield f"  command   {self.command.path} = {short_value(self.command.value)}  ({by})"
         if self.result is not None:
             yield f"  outcome   {self.result}"
+        yield from self._grounds(now)
+        for part in self.parts:
+            yield f"  part      {part.version.path} = {short_value(part.version.value)}"
+            yield from (f"  {line}" for line in part.cause.lines(now))
+
+    def _grounds(self, now: datetime) -> Iterator[str]:
         for reason in self.reasons:
             yield f"  cause     {self.agent}: {reason}"
         if self.rule is None:
@@ -87,6 +115,11 @@ class Cause:
         if is_unexplained and self.decision["who"] == DEVICE:
             return f"the change to {short_value(self.decision['value'])} counts as a manual one"
         return decider(self.decision, now)
+
+
+def in_words(text: str) -> str:
+    """Call the rules in an author's name or in an outcome as ``kv rules`` does, without their prefix."""
+    return text.replace(f"rule {_AUTHOR}", "rule ").replace(_AUTHOR, "the rule ")
 
 
 def decider(decision: Mapping[str, Any], now: datetime) -> str:
@@ -113,7 +146,7 @@ def _afterwards(decision: Mapping[str, Any]) -> str:
 
 def _origin(found: Mapping[str, Any], now: datetime) -> str:
     time = found.get("time")
-    when = age(time, now) if isinstance(time, datetime) else None
+    when = age(happened_at(time, str(found.get("author"))), now) if isinstance(time, datetime) else None
     said = [found.get("of"), found.get("author"), when]
     return f"({', '.join(str(part) for part in said if part)})"
 
@@ -135,7 +168,41 @@ def cause_in(state: PointState, version: Sibling | None) -> Cause:
 
 
 async def cause_of(client: Client, path: Path, version: Sibling | None) -> Cause:
-    """Trace the cause of the present `version` at `path`. Parts of it may be hidden by rights or views."""
+    """Trace the cause of the present `version` at `path`, and those of its device's other parts.
+
+    Some of that may be hidden by rights or views.
+    """
+    cause = await _own_cause(client, path, version)
+    if version is None or version.deleted:
+        return cause
+    return replace(cause, parts=await _other_parts(client, version, cause))
+
+
+async def _other_parts(client: Client, version: Sibling, cause: Cause) -> list[OtherPart]:
+    from kvnode.client.points import visible
+
+    from .why_parts import device_at, is_news, is_switched_off, label_of, other_controls
+
+    device = await device_at(client, version.path)
+    if device is None or is_switched_off(device, version.path, version.value):
+        return []
+    parts: list[OtherPart] = []
+    told = [cause.origin_of(version)]
+    for part in other_controls(device, version.path):
+        reading = await visible(client, part.path)
+        if reading is None:
+            continue
+        present = reading.siblings[0]
+        its_cause = await _own_cause(client, part.path, present)
+        if is_news(origin := its_cause.origin_of(present), told):
+            told.append(origin)
+            parts.append(OtherPart(label_of(part), present, its_cause))
+        if is_switched_off(device, part.path, present.value):
+            break
+    return parts
+
+
+async def _own_cause(client: Client, path: Path, version: Sibling | None) -> Cause:
     from kvnode.client.points import read_point
 
     from .why_agents import reasons_of
