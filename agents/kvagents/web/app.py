@@ -26,6 +26,7 @@ from kvagents.web import (
     points,
     setup,
     streams,
+    typed,
     uses,
     weeks,
 )
@@ -56,6 +57,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/children/{path:.*}"): entries.children,
     ("POST", "/batch"): entries.batch,
     ("POST", "/edits"): edits.edit,
+    ("POST", "/typed"): typed.meaning,
     ("GET", "/points/{path:.*}"): points.get,
     ("POST", "/commands/{path:.*}"): points.command,
     ("PUT", "/weeks/{path:.*}"): weeks.put,
