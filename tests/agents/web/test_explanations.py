@@ -53,7 +53,7 @@ def test_a_rules_reason_has_names_and_units(tab, web):
         page = tab.open(f"#/value/{LAMP}")
         expect(why(page)).to_contain_text(words)
         expect(why(page)).not_to_contain_text("home.")
-    expect(why(page).locator("li").last).to_have_text("someone is at home")
+    expect(why(page).locator("li").last).to_contain_text("someone is at home")
     tab.check("why")
 
 

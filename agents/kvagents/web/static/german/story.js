@@ -69,6 +69,8 @@ export default {
   "the heating control": "die Heizungssteuerung",
   "a control loop": "einen Regelkreis",
   "the calendar": "den Kalender",
+  "a scheduled job": "eine geplante Aufgabe",
+  "a step of an alarm": "eine Stufe eines Alarms",
   "{name} unlocked": "{name} entriegelt",
   "battery {level} %": "Batterie {level} %",
   "battery low": "Batterie schwach",
