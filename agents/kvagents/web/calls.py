@@ -13,6 +13,7 @@ from aiohttp import web
 from kvagents.framework import Failed
 from kvagents.web.arguments import object_in, value_from
 from kvagents.web.problem import Problem, answer
+from kvagents.web.repeats import only_once
 from kvagents.web.visitors import Visitor
 from kvnode.client import Client
 from kvnode.data.system.entry_points import PAGES, installed
@@ -21,6 +22,7 @@ from kvnode.data.text.value_text import to_data
 PageCall = Callable[[Client, dict[str, Any]], Awaitable[dict[str, Any]]]
 
 
+@only_once
 async def call(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST calls/PAGE.NAME``. The function gets the visitor's connection, and so has only their rights."""
     page, _, name = request.match_info["path"].partition(".")

@@ -9,17 +9,22 @@ from aiohttp import web
 
 from kvagents.framework.running.edits import Consequences, Edit, read_surroundings, still_affected
 from kvagents.framework.toolbox.undoing import Step, restoring, write_undoably
+from kvagents.framework.tree.reads import reading_at
 from kvagents.web.arguments import ack_of, object_in, path_errors, value_from
 from kvagents.web.entries import MAX_BATCH, writes_from
 from kvagents.web.problem import Problem, answer
+from kvagents.web.repeats import only_once
 from kvagents.web.uses import SURVEYS
 from kvagents.web.visitors import Visitor
-from kvnode.client import Del, Put
+from kvnode.client import ABSENT, Client, Del, KvError, Put
+from kvnode.codec.values import pack
+from kvnode.core.path import Path
 from kvnode.data.text.value_text import to_data
 
 _Steps = Annotated[list[Step], msgspec.Meta(min_length=1, max_length=MAX_BATCH)]
 
 
+@only_once
 async def edit(request: web.Request, visitor: Visitor) -> web.Response:
     """Make the `writes`, or `undo` earlier ones. Nothing is written unless all affected entries are `accepted`."""
     given = await object_in(request)
@@ -39,8 +44,22 @@ async def edit(request: web.Request, visitor: Visitor) -> web.Response:
         if reading.value != entries[path]:
             raise Problem("cas_failed", f"{path} has changed meanwhile")
         writes.append(Put(path, rule, reading))
-    _, undo = await write_undoably(visitor.kv, writes, ack_of(request))
+    try:
+        _, undo = await write_undoably(visitor.kv, writes, ack_of(request))
+    except KvError as error:
+        if error.code != "cas_failed" or not await _is_created_already(visitor.kv, writes):
+            raise
+        undo = []
     return answer({"done": True, "affected": affected, "undo": to_data(undo)})
+
+
+async def _is_created_already(kv: Client, writes: list[Put | Del]) -> bool:
+    """Return True if the writes create something, and the tree holds just what they ask for."""
+    for write in writes:
+        reading = await reading_at(kv, Path(write.path))
+        if isinstance(write, Del) or reading is None or pack(reading.value) != pack(write.value):
+            return False
+    return any(write.expect is ABSENT for write in writes)
 
 
 async def _undoing(visitor: Visitor, given: Any) -> list[Put | Del]:

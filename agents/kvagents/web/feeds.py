@@ -17,6 +17,7 @@ import msgspec
 
 from kvagents.web.problem import Problem
 from kvnode.client import MISSING, Change, Client, FollowStream, Gap, Uptodate, WatchStream
+from kvnode.client.rows import late_row
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
@@ -191,6 +192,7 @@ def stream_row(path: str, change: Change | None, more: Mapping[str, Any] = _NOTH
         "author": change.author,
         "node": change.node,
         "dots": sorted(map(str, change.dots)),
+        **late_row(change),
         **more,
     }
     if change.conflict:

@@ -15,6 +15,7 @@ from aiohttp import web
 from kvagents.web.arguments import object_in
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
+from kvagents.web.repeats import only_once
 from kvagents.web.visitors import Visitor
 from kvnode.security.identity import KEY
 from kvnode.security.logins import logins_of
@@ -65,6 +66,7 @@ async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
     return answer({"rows": _modules(text)})
 
 
+@only_once
 async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST invitations``: add a user if necessary, give them a token, and return the link that logs them in."""
     from kvagents.web.invitations import invite, invited_name

@@ -13,6 +13,7 @@ from kvagents.web.house import AGENTS, ANSWER_S
 from kvagents.web.people import PHONES, administering, check_operator
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
+from kvagents.web.repeats import only_once
 from kvagents.web.visitors import Visitor
 from kvnode.core.path import Path
 from kvnode.model.channels import CHANNELS
@@ -23,6 +24,7 @@ DELIVERY_S: Final = 40.0
 """A little longer than the agent waits for a server."""
 
 
+@only_once
 async def gateway_login(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST gateway-logins``: the same as ``kv mqtt login``."""
     from kvagents.framework.cli.broker_logins import PROGRAMS, make_login

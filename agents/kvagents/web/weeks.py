@@ -11,6 +11,7 @@ from aiohttp import web
 from kvagents.framework.toolbox.undoing import write_undoably
 from kvagents.web.arguments import ack_of, expect_of, object_in, place_of
 from kvagents.web.problem import Problem, answer
+from kvagents.web.repeats import only_once
 from kvagents.web.visitors import Visitor
 from kvnode.client import Put
 from kvnode.client.rows import written_row
@@ -38,6 +39,7 @@ class _Grid(msgspec.Struct):
     away: _Away | None = None
 
 
+@only_once
 async def put(request: web.Request, visitor: Visitor) -> web.Response:
     """``PUT weeks/PATH``: write a week that is given as its slots."""
     path, expect = place_of(request), expect_of(request)

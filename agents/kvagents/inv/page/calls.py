@@ -7,6 +7,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed, ask, value_at, values_below
+from kvagents.framework.toolbox.undoing import write_undoably
 from kvagents.inv.fields import InventoryError, read_mac, slug
 from kvnode.client import Client, Put
 from kvnode.core.path import Path
@@ -71,14 +72,15 @@ async def choose(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
             about = await value_at(client, ABOUT / Path.parse(str(entry["dest"])))
             known_as = about.get("name", "") if isinstance(about, dict) else ""
             if str(entry["dest"]) == str(dest) or str(known_as).casefold() == name.casefold():
-                await client.set(path, entry | {"phone": mac})
-                return {"path": str(entry["dest"])}
+                _, undo = await write_undoably(client, [Put(path, entry | {"phone": mac})])
+                return {"path": str(entry["dest"]), "undo": [] if entry.get("phone") == mac else undo}
     if await value_at(client, dest) is not None:
         raise Failed("occupied", f"{dest} exists already, and is not a person of the inv agent: choose another name")
     path = AGENTS / (await _agent(client) or HOUSE, "-".join(map(str, dest)))
     about = await value_at(client, ABOUT / dest, {})
-    await client.batch([Put(path, {"dest": str(dest), "phone": mac}), Put(ABOUT / dest, about | {"name": name})])
-    return {"path": str(dest)}
+    writes = [Put(path, {"dest": str(dest), "phone": mac}), Put(ABOUT / dest, about | {"name": name})]
+    _, undo = await write_undoably(client, writes)
+    return {"path": str(dest), "undo": undo}
 
 
 CALLS: Final = {"scan": scan, "choose": choose}

@@ -4,7 +4,8 @@ import { live } from "./live.js";
 import { t } from "./words.js";
 
 /** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, retried?: boolean, message?: string, time?: string}} ProblemBody */
-/** @typedef {{method?: string, body?: any, exact?: boolean, query?: Record<string, string | number | boolean | undefined>, headers?: Record<string, string>}} Options */
+/** @typedef {{method?: string, body?: any, exact?: boolean, isReading?: boolean, query?: Record<string, string | number | boolean | undefined>, headers?: Record<string, string>}} Options
+ *   `isReading` marks a POST that changes nothing. */
 
 /** The server refuses an older write. From then on, a request is given up if the connection has been lost. */
 const MAX_AGE_MS = 10_000;
@@ -39,7 +40,20 @@ export function onLoginNeeded(callback) {
  * @returns {Promise<any>}
  */
 export async function ask(call, options = {}) {
-  if ((options.method ?? "GET") === "GET") return request(call, options);
+  if ((options.method ?? "GET") === "GET" || options.isReading) return request(call, options);
+  const asked = JSON.stringify([call, options]);
+  const key = unanswered?.asked === asked ? unanswered.key : crypto.getRandomValues(new Uint32Array(4)).join("-");
+  unanswered = { asked, key };
+  const answer = await inTime(call, { ...options, headers: { ...options.headers, "Idempotency-Key": key } });
+  if (unanswered?.key === key) unanswered = null;
+  return answer;
+}
+
+/** The last write, until it has succeeded. A repetition bears its key, so that it creates nothing twice. @type {{asked: string, key: string} | null} */
+let unanswered = null;
+
+/** @type {(call: string, options: Options) => Promise<any>} */
+async function inTime(call, options) {
   const dated = (/** @type {number} */ time) => request(call, { ...options, headers: { ...options.headers, "Kvnode-Sent": new Date(time).toISOString() } });
   const began = { wall: Date.now(), steady: performance.now() };
   try {
@@ -78,7 +92,7 @@ function supervise(controller) {
 }
 
 /** @type {(call: string, options: Options) => Promise<any>} */
-async function request(call, { method = "GET", body, exact = false, query = {}, headers = {} }) {
+async function request(call, { method = "GET", body, exact = false, isReading = method === "GET", query = {}, headers = {} }) {
   const controller = new AbortController();
   const given = Object.entries(query).filter(([, value]) => value !== undefined);
   const text = new URLSearchParams(given.map(([key, value]) => [key, String(value)])).toString();
@@ -94,14 +108,14 @@ async function request(call, { method = "GET", body, exact = false, query = {}, 
     response = await fetch(`api/v1/${call}${text && `?${text}`}`, init);
     found = (exact ? parseExact : JSON.parse)(await response.text()); // a proxy's error page is not JSON
   } catch {
-    throw new ApiError({ status: 0, code: "unavailable", detail: t("The house is not responding"), outcome: method === "GET" ? undefined : "unknown" });
+    throw new ApiError({ status: 0, code: "unavailable", detail: t("The house is not responding"), outcome: isReading ? undefined : "unknown" });
   } finally {
     clearInterval(supervision);
   }
   const date = response.headers.get("date");
   if (date && !live.node) live.setClock(date); // until the heartbeats come, which are more exact
   if (found?.code === "store_unavailable") window.dispatchEvent(new Event("unsaved"));
-  if (response.ok && method !== "GET" && /^(entries|batch|edits|undo)/.test(call)) window.dispatchEvent(new Event("edited"));
+  if (response.ok && method !== "GET" && /^(entries|batch|edits|undo|weeks)/.test(call)) window.dispatchEvent(new Event("edited"));
   if (response.ok) return found;
   if (found.code === "login_required") refused.forEach((callback) => callback());
   throw new ApiError(found);

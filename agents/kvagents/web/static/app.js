@@ -1,14 +1,17 @@
 // The frame around all pages: navigation, search, connection status and login.
 
 import { ask, onLoginNeeded } from "./api.js";
+import { loadConflicts, openConflicts } from "./conflicts.js";
 import { ROOM_ORDER, firstView } from "./devices.js";
-import { guardSliders } from "./gestures.js";
+import { closeQuestion, confirm, drawDialogs, drawToasts, say, showDialogs } from "./dialogs.js";
+import { guardDoubleTaps, guardSliders } from "./gestures.js";
+import { icon } from "./icons.js";
 import { kv } from "./kvnode.js";
 import { changed, counts, live, onFrame, poll } from "./live.js";
-import { attempt, confirm, drawQuestion, drawToasts, icon, say } from "./parts.js";
 import { split } from "./paths.js";
 import { openQuestions, recentQuestions } from "./questions.js";
 import { checkVersion, formerSearch, loadStyle, orReload } from "./reloading.js";
+import { attempt, hasDraft, mayDiscard, protectDrafts, wouldLoseWork } from "./saving.js";
 import { may, session } from "./session.js";
 import { beneath, drawSheet, openSheet, sheetElement } from "./sheet.js";
 import { TRIAL, drawTrialNotice } from "./trial.js";
@@ -30,7 +33,7 @@ const PAGES = [
   { name: "rooms", title: "Rooms", icon: "rooms", module: "pages/rooms.js", isOffered: () => !!live.get(FIRST_BOARD) },
   ...others.map(({ name, title, needs }) => ({ name, title, needs, icon: name, module: `pages/${name}/page.js` })),
   { name: "logbook", title: "Logbook", icon: "logbook", module: "pages/logbook.js", needs: ["@.status.agent.series.#"] },
-  { name: "inbox", title: "Inbox", icon: "inbox", module: "pages/inbox.js", isOffered: () => !session.rules || conflicts > 0 || openErrors().length > 0 || recentQuestions().length > 0 },
+  { name: "inbox", title: "Inbox", icon: "inbox", module: "pages/inbox.js", isOffered: () => !session.rules || !!openConflicts()?.length || openErrors().length > 0 || recentQuestions().length > 0 },
   { name: "setup", title: "Set up", icon: "setup", module: "pages/setup.js", isOffered: () => may("write", "agent.mqtt.house") },
   { name: "tree", title: "Values", icon: "tree", module: "pages/tree.js", needs: ["agent.#"], isForOperators: true },
   { name: "agents", title: "Agents", icon: "agents", module: "pages/agents.js", needs: ["agent.#"], isForOperators: true },
@@ -56,10 +59,11 @@ let page = null;
 /** The device that lies over the page. @type {{page: Page, path: string} | null} */
 let sheet = null;
 let moves = 0;
+/** The entry of the browser's history that is on the screen. */
+let shown = { address: location.href, state: history.state };
 const initialSearch = formerSearch();
 let isSearching = !!initialSearch;
 let failure = "";
-let conflicts = 0;
 let showsAllTabs = false;
 /** @type {string[]} */
 let drifted = [];
@@ -70,7 +74,7 @@ const filled = new Set();
 
 /** @param {string} hash */
 function read(hash) {
-  const [name, ...rest] = hash.replace(/^#\/?/, "").split("/");
+  const [name, ...rest] = hash.replace(/^#\/?|\?.*/g, "").split("/");
   let text = rest.join("/");
   try {
     text = decodeURIComponent(text);
@@ -98,6 +102,13 @@ async function load({ name, title, module }) {
 
 async function move() {
   const thisMove = ++moves;
+  if (hasDraft()) draw(); // the page may have saved it since the last frame
+  if (hasDraft() && !(await mayDiscard())) {
+    if (thisMove === moves) history.pushState(shown.state, "", shown.address);
+    return;
+  }
+  closeQuestion();
+  shown = { address: location.href, state: history.state };
   const to = read(beneath() ?? location.hash);
   const known = [...PAGES, VALUE].find((one) => one.name === to.name) ?? PAGES[0];
   const isNew = to.name !== place.name || !page;
@@ -120,6 +131,7 @@ async function move() {
   if (!staysBeneath) page?.open?.(to.rest);
   sheet = device && { page: device, path: read(location.hash).rest };
   sheet?.page.open?.(sheet.path);
+  protectDrafts();
   document.querySelector(".sheet-body")?.scrollTo(0, 0);
   document.title = `${sheet?.path ?? (known === VALUE ? to.rest : t(known.title))} · kvnode`;
   changed();
@@ -179,10 +191,11 @@ function draw() {
           ${sheet ? drawSheet(html`${outage()}${content(sheet.page, sheet.path)}${drawToasts()}`) : nothing}
         </main>
       </div>
-      ${drawQuestion()}${sheet ? nothing : drawToasts()}`,
+      ${drawDialogs()}${sheet ? nothing : drawToasts()}`,
     app,
   );
   if (sheetElement()?.open === false) sheetElement()?.showModal();
+  showDialogs();
   page?.drawn?.();
 }
 
@@ -218,10 +231,10 @@ async function compareWithFiles() {
   changed();
 }
 
-/** A page that fails must not take the navigation with it. @type {(shown: Page | null, rest: string) => unknown} */
-function content(shown, rest) {
+/** A page that fails must not take the navigation with it. @type {(drawn: Page | null, rest: string) => unknown} */
+function content(drawn, rest) {
   try {
-    return shown?.draw(rest) ?? nothing;
+    return drawn?.draw(rest) ?? nothing;
   } catch (error) {
     console.error(error);
     return html`<p class="notice bad" role="alert">${t("This page cannot be shown: {error}", { error })}</p>`;
@@ -229,7 +242,7 @@ function content(shown, rest) {
 }
 
 function navigation() {
-  const waiting = openErrors().filter((error) => !acknowledgement(error)).length + conflicts + openQuestions().length;
+  const waiting = openErrors().filter((error) => !acknowledgement(error)).length + (openConflicts()?.length ?? 0) + openQuestions().length;
   const tabs = PAGES.filter(isOffered);
   const everyday = EVERYDAY.filter((name) => tabs.some((tab) => tab.name === name)).slice(0, PHONE_TABS);
   const isElsewhere = place.name !== "value" && !everyday.includes(place.name);
@@ -385,7 +398,7 @@ async function lookInto({ name, needs }) {
 async function refresh() {
   await look();
   await Promise.all(PAGES.filter((tab) => !filled.has(tab.name) || session.rules).map(lookInto));
-  conflicts = (await ask("conflicts")).rows.length;
+  await loadConflicts();
 }
 
 onLoginNeeded(() => {
@@ -396,8 +409,9 @@ onLoginNeeded(() => {
 });
 live.onRefused = look;
 window.addEventListener("hashchange", () => (invitation() ? location.reload() : move()));
+window.addEventListener("beforeunload", (event) => wouldLoseWork() && event.preventDefault());
+document.addEventListener("input", protectDrafts, true);
 window.addEventListener("unsaved", () => say(t("This change is not on disk: the disk of {host} is full or failing.", { host: live.node })));
-window.addEventListener("conflicts", (/** @type {any} */ event) => (conflicts = event.detail));
 system.addEventListener("change", showTheme);
 document.addEventListener("keydown", (event) => {
   const target = /** @type {HTMLElement} */ (event.target);
@@ -416,6 +430,7 @@ window.addEventListener("edited", compareWithFiles);
 document.documentElement.lang = language;
 showTheme();
 guardSliders();
+guardDoubleTaps();
 live.watch({ patterns: [FIRST_BOARD, ROOM_ORDER, TRIAL] });
 await Promise.race([look(), new Promise((resolve) => setTimeout(resolve, SESSION_WAIT_MS))]);
 if (invitation()) await join();

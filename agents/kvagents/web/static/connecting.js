@@ -2,10 +2,11 @@
 
 import { ask, batch } from "./api.js";
 import { Follower } from "./follower.js";
-import { changed, live } from "./live.js";
-import { attempt, awaited, command, confirm, entered, icon, say } from "./parts.js";
+import { live } from "./live.js";
+import { awaited, command, confirm, entered, icon, say } from "./parts.js";
 import { pattern, split } from "./paths.js";
 import { entryAt } from "./placing.js";
+import { form, perform } from "./saving.js";
 import { may, mayConfigure, session } from "./session.js";
 import { about, openErrors, plain, verdict } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
@@ -39,9 +40,11 @@ async function showLogin(canSign) {
     const how = html`<p>${t("Run this on the computer that has the cluster's admin key:")}</p><pre class="commands">kv mqtt login zigbee2mqtt</pre>`;
     return void confirm(t("Login for Zigbee2MQTT"), how, t("Done"), false, false);
   }
-  const made = await attempt(async () => {
+  /** @type {any} */
+  let made;
+  await perform("gateway-logins", async () => {
     await startListing();
-    return ask("gateway-logins", { method: "POST", body: { program: "zigbee2mqtt" } });
+    made = await ask("gateway-logins", { method: "POST", body: { program: "zigbee2mqtt" } });
   });
   if (!made) return;
   const copy = () => navigator.clipboard.writeText(made.settings).then(() => say(t("Copied.")), () => {});
@@ -65,9 +68,11 @@ export class Zigbee {
 
   /** @param {any} offer */
   async #adopt({ adopt }) {
-    const removed = await entryAt(adopt.path);
-    this.#isWanted = !!(await attempt(() => batch([{ path: adopt.path, value: adopt.value, expect: removed?.dots ?? [] }])));
-    changed();
+    await perform(adopt.path, async () => {
+      const removed = await entryAt(adopt.path);
+      await batch([{ path: adopt.path, value: adopt.value, expect: removed?.dots ?? [] }]);
+      this.#isWanted = true;
+    });
   }
 
   /** @param {string} path @param {string} name of the gateway, if there are several */
@@ -109,9 +114,8 @@ export class Zigbee {
 async function enterKey(entry, name) {
   const field = html`<div class="field"><label for="board-key">${t("Encryption key")}</label><input id="board-key" type="password" autocomplete="off" spellcheck="false" />
     <span class="hint">${t("It is in the board's configuration, below api and encryption. It stays on this host, and is never shown again.")}</span></div>`;
-  if (!(await confirm(name, field, t("Save")))) return;
-  const body = { entry, key: entered("board-key") };
-  if (await attempt(() => ask("board-keys", { method: "POST", body }))) say(t("Saved."));
+  const save = () => ask("board-keys", { method: "POST", body: { entry, key: entered("board-key") } });
+  if (await form({ title: name, fields: field, yes: t("Save"), save })) say(t("Saved."));
 }
 
 /** The ESPHome boards that do not accept their key, or have none yet. */

@@ -1,25 +1,139 @@
 // Edits of the house. Each first names the rules that it would affect, and can be undone afterwards.
 
 import { ask } from "./api.js";
+import { Dialog, say } from "./dialogs.js";
+import { icon } from "./icons.js";
 import { changed, live } from "./live.js";
-import { attempt, confirm, icon, say } from "./parts.js";
+import { Cancelled, Refusal, perform } from "./saving.js";
 import { session } from "./session.js";
+import { withoutUndone } from "./undo_list.js";
 import { about, ago, plain, spoken } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { t } from "./words.js";
 
 /** @typedef {Parameters<typeof import("./api.js").batch>[0]} Writes */
-/** @typedef {{path: string, expect: string[], to?: string, value?: any}} Step The way back for one entry. */
+/** @typedef {import("./undo_list.js").Step} Step */
+/** @typedef {import("./undo_list.js").Change} Change */
 /** @typedef {{path: string, name: string, value: any}} Unowned An output that nothing will set back. */
 /** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean, leaves?: Unowned[], forgets?: string}} Affected */
-/** @typedef {{text: string, time: string, steps: Step[]}} Change */
 /** @typedef {{title: string, body?: unknown, yes: string}} Question */
+/**
+ * @typedef {object} WriteOptions
+ * @property {Question} [question] is asked even if the edit affects nothing
+ * @property {string} [toast] is said in place of the text that is listed
+ * @property {string} [ifTaken] is the refusal if an entry is not as expected
+ * @property {boolean} [isForGood] true if an agent carries the edit further, so that the former entries would not undo it
+ */
 
 /** A house keeps as many versions of an entry. */
 const KEPT = 10;
 const LISTED = 20;
 /** @type {Record<string, string>} */
 const SORTS = { rule: "Rule", dashboard: "Dashboard", group: "Group", entry: "Agent" };
+
+// -- writing ---------------------------------------------------------------------------------------------------
+
+/** @param {Affected} affected */
+function consequences({ sort, name, loses, gains, stops, forgets, leaves = [] }) {
+  const stays = (/** @type {Unowned} */ { path, name, value }) =>
+    t("{name} will stay as it is: {value}.", { name, value: spoken(plain(value), about(path)) });
+  const lines = [
+    stops && t("It will stop."),
+    forgets && t("It will start afresh."),
+    ...leaves.map(stays),
+    loses.length && t("It will no longer work with {names}.", { names: loses.join(", ") }),
+    gains.length && t("It will also use {names}.", { names: gains.join(", ") }),
+  ];
+  return html`<li><b>${t(SORTS[sort])}: ${name}</b> ${lines.filter(Boolean).map((line) => html`<p>${line}</p>`)}</li>`;
+}
+
+/** @param {Affected[]} affected */
+function warning(affected) {
+  if (!affected.length) return nothing;
+  const count = affected.length - LISTED;
+  return html`<ul class="notice affected">
+    ${affected.slice(0, LISTED).map(consequences)}${count > 0 ? html`<li>${t("and {count} more", { count })}</li>` : nothing}
+  </ul>`;
+}
+
+/** Post an edit, and cover the page meanwhile. On a small board, checking an edit takes seconds. @param {object} body */
+async function post(body) {
+  const cover = document.createElement("div");
+  cover.className = "working";
+  render(html`<span role="status">${t("Working …")}</span>`, cover);
+  (document.querySelector("dialog.sheet") ?? document.body).append(cover);
+  try {
+    return await ask("edits", { method: "POST", body, exact: true });
+  } finally {
+    cover.remove();
+  }
+}
+
+/**
+ * Send an edit, and again once the user has accepted what it affects. Returns the steps that undo it.
+ * @param {{writes: Writes} | {undo: Step[]}} edit
+ * @param {Question} [question]
+ * @returns {Promise<Step[]>}
+ */
+async function send(edit, question) {
+  const { title, body = nothing, yes } = question ?? { title: t("This is in use"), yes: t("Change it anyway") };
+  let answer = await post({ ...edit, dry_run: !!question });
+  while (!answer.done) {
+    const content = { title, body: html`${body}${warning(answer.affected)}`, yes, no: t("Cancel"), isDanger: true };
+    if (!(await new Dialog(content).show())) throw new Cancelled();
+    answer = await post({ ...edit, accepted: answer.affected.map((/** @type {Affected} */ { entry }) => entry) });
+  }
+  return answer.undo;
+}
+
+/**
+ * Make an edit, report it as `text`, and list it for Undo. Throws like any change.
+ * @param {Writes} writes
+ * @param {string} text
+ * @param {WriteOptions} [options]
+ */
+export async function write(writes, text, { question, toast, ifTaken, isForGood } = {}) {
+  const steps = await send({ writes }, question).catch((error) => {
+    throw ifTaken && error.code === "cas_failed" ? new Refusal(ifTaken) : error;
+  });
+  offerUndo(text, isForGood ? [] : steps, toast);
+}
+
+/**
+ * {@link write} for a button. Resolves to true if it was written.
+ * @param {Writes} writes
+ * @param {string} text
+ * @param {Question} [question]
+ */
+export const edit = (writes, text, question) =>
+  perform(writes.map(({ path }) => path).join(" "), () => write(writes, text, { question }));
+
+/**
+ * Bring back an earlier version of an entry, and list that for Undo. Throws like any change.
+ * @param {Step} step
+ * @param {string} text
+ * @param {string} toast
+ */
+export const restore = async (step, text, toast) => offerUndo(text, await send({ undo: [step] }), toast);
+
+/**
+ * Let a page's Python make an edit, report it, and list the `undo` of its answer. Throws like any change.
+ * @param {string} name such as `rules.week`
+ * @param {object} body
+ * @param {(answer: any) => string} describe
+ * @param {{toast?: string, isSilent?: boolean}} [options]
+ */
+export async function call(name, body, describe, { toast, isSilent } = {}) {
+  const answer = await ask(`calls/${name}`, { method: "POST", body });
+  if (isSilent) remember(describe(answer), answer.undo ?? []);
+  else offerUndo(describe(answer), answer.undo ?? [], toast);
+  return answer;
+}
+
+/** The write that deletes an entry, unless it has changed. @param {{path: string, dots?: string[]}} row */
+export const deletion = ({ path, dots }) => ({ path, delete: /** @type {const} */ (true), expect: dots });
+
+// -- undoing ---------------------------------------------------------------------------------------------------
 
 const storageKey = () => `changes:${session.user}`;
 /** The changes that were made in this tab, newest first. @returns {Change[]} */
@@ -31,105 +145,49 @@ function store(changes) {
   changed();
 }
 
-/** @param {Affected[]} affected */
-function warning(affected) {
-  if (!affected.length) return nothing;
-  const item = (/** @type {Affected} */ { sort, name, loses, gains, stops, forgets, leaves = [] }) => html`<li><b>${t(SORTS[sort])}: ${name}</b>
-    ${stops ? html`<p>${t("It will stop.")}</p>` : nothing}
-    ${forgets ? html`<p>${t("It will start afresh.")}</p>` : nothing}
-    ${leaves.map(({ path, name, value }) => html`<p>${t("{name} will stay as it is: {value}.", { name, value: spoken(plain(value), about(path)) })}</p>`)}
-    ${loses.length ? html`<p>${t("It will no longer work with {names}.", { names: loses.join(", ") })}</p>` : nothing}
-    ${gains.length ? html`<p>${t("It will also use {names}.", { names: gains.join(", ") })}</p>` : nothing}</li>`;
-  const more = affected.length > LISTED ? html`<li>${t("and {count} more", { count: affected.length - LISTED })}</li>` : nothing;
-  return html`<ul class="notice affected">${affected.slice(0, LISTED).map(item)}${more}</ul>`;
-}
-
-/** Cover the page during a request. On a small board, checking an edit takes seconds. @type {<T>(request: () => Promise<T>) => Promise<T>} */
-async function working(request) {
-  const cover = document.createElement("div");
-  cover.className = "working";
-  render(html`<span role="status">${t("Working …")}</span>`, cover);
-  (document.querySelector("dialog.sheet") ?? document.body).append(cover);
-  try {
-    return await request();
-  } finally {
-    cover.remove();
-  }
-}
-
-/**
- * Send an edit, and again once the user has accepted what it affects. A `question` is asked in any case.
- * @param {{writes: Writes} | {undo: Step[]}} edit
- * @param {Question} [question]
- * @returns {Promise<Step[] | undefined>} undefined if nothing was written
- */
-const send = (edit, question) => attempt(() => sendOrThrow(edit, question));
-
-/** Like `send`, for a form that shows errors itself. @type {typeof send} */
-export async function sendOrThrow(edit, question) {
-  const post = (/** @type {object} */ more) => working(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true }));
-  const { title, body = nothing, yes } = question ?? { title: t("This is in use"), yes: t("Change it anyway") };
-  let answer = await post({ dry_run: !!question });
-  while (!answer.done) {
-    if (!(await confirm(title, html`${body}${warning(answer.affected)}`, yes, true))) return undefined;
-    answer = await post({ accepted: answer.affected.map((/** @type {Affected} */ one) => one.entry) });
-  }
-  return answer.undo;
-}
-
-/**
- * Make an edit, report it as `text`, and offer to undo it. Resolves to true if it was written.
- * @param {Writes} writes
- * @param {string} text
- * @param {Question} [question]
- */
-export async function edit(writes, text, question) {
-  const steps = await send({ writes }, question);
-  if (steps) offerUndo(text, steps);
-  return !!steps;
-}
-
-/** Like `edit`, for what an agent carries further, so that the former entries would not undo it. @type {typeof edit} */
-export async function editForGood(writes, text, question) {
-  const steps = await send({ writes }, question);
-  if (steps) say(text);
-  return !!steps;
-}
-
-/** The write that deletes an entry, unless it has changed. @param {{path: string, dots?: string[]}} row */
-export const deletion = ({ path, dots }) => ({ path, delete: /** @type {const} */ (true), expect: dots });
-
-/** Add a change to the recent ones. @param {string} text @param {Step[]} steps */
-export function remember(text, steps) {
+/** Add a change to the recent ones, unless it has changed nothing. @param {string} text @param {Step[]} steps */
+function remember(text, steps) {
   const time = new Date(live.now()).toISOString();
-  store([{ text, time, steps }, ...recent()]);
+  if (steps.length) store([{ text, time, steps }, ...recent()]);
   return time;
 }
 
 /** @param {string} text for the list of recent changes @param {Step[]} steps */
 export function offerUndo(text, steps, toast = text) {
   const time = remember(text, steps);
-  say(toast, t("Undo"), () => void undo(time));
+  if (steps.length) say(toast, t("Undo"), () => void undo(time));
+  else if (toast) say(toast);
 }
 
 /** @param {string} time of the change */
-async function undo(time) {
-  const change = recent().find((one) => one.time === time);
-  const redo = change && (await send({ undo: change.steps }));
-  if (!change || !redo) return;
-  // A restored entry is a new version, which the change before this one must now expect.
-  const renewed = new Map(change.steps.map((step, at) => [step.to, redo[at].expect]));
-  const others = recent().filter((one) => one.time !== time);
-  for (const step of others.flatMap((one) => one.steps).filter((one) => one.expect.length)) {
-    step.expect = renewed.get(step.expect[0]) ?? step.expect;
-  }
-  store(others);
-  say(t("Undone."));
-}
+const undo = (time) =>
+  perform("undo", async () => {
+    const change = recent().find((listed) => listed.time === time);
+    if (!change) return;
+    const redo = await send({ undo: change.steps });
+    store(withoutUndone(recent(), change, redo));
+    say(t("Undone."));
+  });
 
 export function recentChanges() {
   const changes = recent();
-  const item = (/** @type {Change} */ { text, time }) => html`<div class="item plain"><div><p>${text}</p><p class="quiet small">${ago(time)}</p></div>
-    <div class="actions"><button aria-label="${t("Undo")}: ${text}" @click=${() => undo(time)}>${icon("undo")}${t("Undo")}</button></div></div>`;
-  return changes.length ? html`<section class="card"><h2>${t("Recent changes")}</h2>${changes.map(item)}</section>` : nothing;
+  if (!changes.length) return nothing;
+  const item = (/** @type {Change} */ { text, time }) =>
+    html`<div class="item plain">
+      <div>
+        <p>${text}</p>
+        <p class="quiet small">${ago(time)}</p>
+      </div>
+      <div class="actions">
+        <button aria-label="${t("Undo")}: ${text}" @click=${() => undo(time)}>${icon("undo")}${t("Undo")}</button>
+      </div>
+    </div>`;
+  return html`<section class="card">
+    <h2>${t("Recent changes")}</h2>
+    ${changes.map(item)}
+  </section>`;
 }
+
+/** @param {{writes: Writes}} edit */
+export const sendOrThrow = (edit) =>
+  send(edit).catch((error) => (error instanceof Cancelled ? undefined : Promise.reject(error)));

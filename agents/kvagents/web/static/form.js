@@ -1,15 +1,16 @@
 // Forms from the JSON Schemas of agents: one field for each attribute, by its type.
 
-import { parseExact } from "./api.js";
-import { plain } from "./values.js";
+import { ApiError } from "./api.js";
+import { understand } from "./typed.js";
+import { editable, plain } from "./values.js";
 import { html, ifDefined, nothing } from "./vendor/lit.js";
-import { keypadFor, numberOf, t } from "./words.js";
+import { keypadFor, t } from "./words.js";
 
 /**
  * @typedef {{type?: string | string[], description?: string, default?: any, enum?: any[], minimum?: number, exclusiveMinimum?: number, maximum?: number,
  *   "x-expected"?: string, "x-secret"?: boolean}} Property
- * @typedef {{values: Record<string, any>, inherited: Record<string, any>, wrong: Record<string, string>}} State
- *   `values` holds the entry's own attributes.
+ * @typedef {{values: Record<string, any>, texts: Record<string, string>, inherited: Record<string, any>, wrong: Record<string, string>}} State
+ *   `values` holds the entry's own attributes, and `texts` what has been typed over them.
  */
 
 /** @param {Property} property */
@@ -58,25 +59,45 @@ function input(id, key, property, state, inherited, described, give) {
     </select>`;
   }
   const placeholder = inherited === undefined ? (property["x-expected"] ?? "") : property["x-secret"] ? t("inherited") : text(inherited);
-  const shown = value === undefined ? "" : text(value);
-  const isPlain = types.length > 0 && types.every((type) => type === "string");
+  const shown = state.texts[key] ?? (value === undefined ? "" : text(value));
   const isNumber = types.length > 0 && types.every((type) => type === "number" || type === "integer");
   const take = (/** @type {any} */ event) => {
-    const typed = event.target.value;
-    if (typed === "") give(undefined);
-    else if (isPlain) give(typed);
-    else if (types.includes("number") && typed.includes(",") && numberOf(typed) !== undefined) give(numberOf(typed));
-    else {
-      try {
-        give(parseExact(typed));
-      } catch {
-        give(typed); // the agent's own check says what it expects
-      }
-    }
+    state.texts[key] = event.target.value;
+    give(state.values[key]);
   };
   return html`<input id=${id} aria-describedby=${described} aria-invalid=${key in state.wrong} .value=${shown} placeholder=${placeholder}
-    type=${property["x-secret"] ? "password" : "text"} inputmode=${ifDefined(isNumber ? keypadFor(property.minimum ?? property.exclusiveMinimum) : undefined)} autocomplete="off" spellcheck="false" @change=${take} />`;
+    type=${property["x-secret"] ? "password" : "text"} inputmode=${ifDefined(isNumber ? keypadFor(property.minimum ?? property.exclusiveMinimum) : undefined)} autocomplete="off" spellcheck="false" @input=${take} />`;
 }
 
 /** @param {any} value */
-const text = (value) => (typeof plain(value) === "string" ? plain(value) : JSON.stringify(value));
+function text(value) {
+  if (typeof value === "number" || value?.rawJSON) return editable(value);
+  return typeof plain(value) === "string" ? plain(value) : JSON.stringify(value);
+}
+
+/**
+ * Return the attributes, with the meaning of each typed text. Throws like any change.
+ * @param {State} state
+ * @param {Record<string, Property>} properties
+ */
+export async function attributesOf({ values, texts }, properties) {
+  const attributes = { ...values };
+  for (const [key, typed] of Object.entries(texts)) {
+    if (typed === "") delete attributes[key];
+    else attributes[key] = await meaningOf(typed, typesOf(properties[key] ?? {}));
+  }
+  return attributes;
+}
+
+/** @type {(typed: string, types: string[]) => Promise<any>} */
+async function meaningOf(typed, types) {
+  const takesNumbers = !types.length || types.includes("number") || types.includes("integer");
+  if (types.length && types.every((type) => type === "string")) return typed;
+  try {
+    const value = await understand(typed, { type: takesNumbers ? "any" : "json", isExact: true });
+    return !takesNumbers && typeof value === "number" ? typed : value;
+  } catch (error) {
+    if (error instanceof ApiError && error.code === "bad_value") return typed; // the agent's own check says what it expects
+    throw error;
+  }
+}

@@ -1,3 +1,5 @@
+// Touches that are not meant: on a slider while scrolling, and the second half of a double tap.
+//
 // A browser moves a slider as soon as a finger touches it, and reports a change even if the finger then scrolls the
 // page. This module takes such changes back before any page hears of them.
 
@@ -47,3 +49,20 @@ export function guardSliders() {
   document.addEventListener("keydown", () => (touch = null), early);
   document.addEventListener("scroll", (event) => (scrolledAt = event.timeStamp), early);
 }
+
+/** The control that the last tap was on. @type {Element | null} */
+let tapped = null;
+
+/** @param {MouseEvent} event */
+function dropStrayTap(event) {
+  const target = /** @type {Element} */ (event.target);
+  const hasLeft = !tapped?.isConnected || !!tapped.closest("dialog:not([open])");
+  const isCovered = target.closest("dialog")?.contains(tapped) === false;
+  if (event.detail > 1 && (hasLeft || isCovered)) {
+    event.preventDefault();
+    event.stopPropagation();
+  } else tapped = target.closest("button, a") ?? target;
+}
+
+/** The second half of a double tap must not hit what the first has brought under the finger. */
+export const guardDoubleTaps = () => document.addEventListener("click", dropStrayTap, true);

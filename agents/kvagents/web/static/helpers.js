@@ -1,16 +1,19 @@
 // Things that are made on the page and have no hardware: scenes, helpers, and the tie between a remote and a lamp.
 
-import { ask } from "./api.js";
+import { read } from "./api.js";
 import { House, roomsOf, spokenNames } from "./devices.js";
-import { deletion, edit, offerUndo, remember } from "./edits.js";
+import { call, deletion, edit, write } from "./edits.js";
 import { changed, onFrame } from "./live.js";
-import { attempt, closeQuestion, confirm, entered, goAfter, href, icon, lookOf, say } from "./parts.js";
-import { slug, split } from "./paths.js";
+import { freePath, hasNamesake } from "./new_names.js";
+import { closeQuestion, confirm, entered, goAfter, href, icon, lookOf, say } from "./parts.js";
+import { split } from "./paths.js";
 import { entryAt, rowsBelow } from "./placing.js";
+import { Refusal, Saving, form, perform } from "./saving.js";
 import { addGroup } from "./things.js";
+import { understand } from "./typed.js";
 import { about, plain, title } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
-import { numberOf, t } from "./words.js";
+import { t } from "./words.js";
 
 /** @typedef {import("./devices.js").Device} Device */
 
@@ -26,26 +29,27 @@ const SORTS = {
   Button: { kind: "button" },
 };
 
-/** @param {string} name @param {Record<string, any>} body */
-const call = (name, body) => attempt(() => ask(`calls/rules.${name}`, { method: "POST", body }));
-
 // -- scenes ------------------------------------------------------------------------------------------------------
 
 /** Save a room as it is now, and offer to name the scene. @param {string} room */
-export async function saveScene(room) {
-  const made = await call("scene", { room, name: t("Scene") });
-  if (!made) return;
-  const without = made.left_out.length ? ` ${t("Left out, since their state is unknown: {names}.", { names: made.left_out.join(", ") })}` : "";
-  remember(t("Created {name}.", made), made.undo);
-  say(t("Saved as {name}.", made) + without, t("Rename"), () => void rename(made));
-}
+export const saveScene = (room) =>
+  perform(`scene ${room}`, async () => {
+    const made = await call("rules.scene", { room, name: t("Scene") }, (scene) => t("Created {name}.", scene), { isSilent: true });
+    const without = made.left_out.length ? ` ${t("Left out, since their state is unknown: {names}.", { names: made.left_out.join(", ") })}` : "";
+    say(t("Saved as {name}.", made) + without, t("Rename"), () => void rename(made));
+  });
 
 /** @param {{path: string, name: string}} scene */
-async function rename({ path, name }) {
-  const field = html`<div class="field"><label for="scene-name">${t("Name")}</label><input id="scene-name" .value=${name} @focus=${(/** @type {any} */ event) => event.target.select()} /></div>`;
-  const given = (await confirm(t("Scene"), field, t("Save"))) && entered("scene-name");
-  const entry = given && (await entryAt(`@.about.${path}`));
-  if (entry) await edit([{ path: entry.path, value: { ...entry.value, name: given }, expect: entry.dots }], t("Changed {name}.", { name: given }));
+function rename({ path, name }) {
+  const fields = html`<div class="field"><label for="scene-name">${t("Name")}</label><input id="scene-name" .value=${name} @focus=${(/** @type {any} */ event) => event.target.select()} /></div>`;
+  async function save() {
+    const given = entered("scene-name");
+    if (!given) throw new Refusal(t("Give it a name."));
+    const entry = await read(`@.about.${path}`);
+    if (!entry.value) throw new Refusal(t("The house has no such device."));
+    await write([{ path: `@.about.${path}`, value: { ...entry.value, name: given }, expect: entry.dots }], t("Changed {name}.", { name: given }));
+  }
+  return form({ title: t("Scene"), fields, yes: t("Save"), save });
 }
 
 // -- remotes -----------------------------------------------------------------------------------------------------
@@ -53,19 +57,18 @@ async function rename({ path, name }) {
 /** Ask which lamp a remote is to control. Those of its own room come first. @param {Device} remote */
 export async function tieRemote(remote) {
   const [house, list] = [new House(), document.createElement("div")];
+  const saving = new Saving();
   const tie = async (/** @type {Device} */ lamp) => {
-    const name = spokenNames(house.devices).get(lamp.path);
-    closeQuestion();
-    const made = await call("remote", { remote: remote.path, lamp: lamp.path });
-    const gaps = { remote: remote.name, lamp: name };
-    if (made) offerUndo(made.does.includes("darker") ? t("{remote} now switches and dims {lamp}.", gaps) : t("{remote} now switches {lamp}.", gaps), made.undo);
+    const gaps = { remote: remote.name, lamp: spokenNames(house.devices).get(lamp.path) };
+    const describe = (/** @type {{does: string[]}} */ { does }) => (does.includes("darker") ? t("{remote} now switches and dims {lamp}.", gaps) : t("{remote} now switches {lamp}.", gaps));
+    if (await saving.run(() => call("rules.remote", { remote: remote.path, lamp: lamp.path }, describe))) closeQuestion();
   };
   const stop = onFrame(() => {
     const lamps = house.devices.filter((device) => device.isEveryday && device.main.kind === "light" && about(device.main.path).writes);
     const rooms = roomsOf(lamps).sort((a, b) => Number(b.name === remote.room) - Number(a.name === remote.room));
     const item = (/** @type {Device} */ lamp) => html`<li><button @click=${() => tie(lamp)}>${icon("bulb")}${lamp.name}</button></li>`;
     const groups = rooms.map((room) => html`<h3 class="quiet">${room.name || t("No room yet")}</h3><ul class="list">${room.devices.map(item)}</ul>`);
-    render(rooms.length ? groups : html`<p class="quiet">${house.isComplete ? t("The house has no such device.") : t("Loading")}</p>`, list);
+    render([saving.notice(), rooms.length ? groups : html`<p class="quiet">${house.isComplete ? t("The house has no such device.") : t("Loading")}</p>`], list);
   });
   list.className = "choices";
   await confirm(t("Which lamp?"), list, t("Cancel"), false, false);
@@ -75,26 +78,29 @@ export async function tieRemote(remote) {
 
 // -- helpers -----------------------------------------------------------------------------------------------------
 
-/** Read the dialog's fields into an annotation and a first value. Returns a text if something is wrong. */
-function describedHelper() {
+/** Read the dialog's fields into an annotation and a first value. Throws like any change. */
+async function describedHelper() {
   const sort = entered("helper-sort");
   const { kind, initial } = SORTS[sort];
-  const named = { name: entered("helper-name"), area: entered("helper-room") || undefined, kind };
-  if (!named.name) return t("Give it a name.");
+  const named = { name: entered("helper-name"), area: entered("helper-room") || t("House"), kind };
+  if (!named.name) throw new Refusal(t("Give it a name."));
   if (sort === "Choice") {
     const options = [...new Set(entered("helper-options").split(",").map((option) => option.trim()).filter(Boolean))];
-    return options.length > 1 ? { about: { ...named, options }, initial: options[0] } : t("A choice needs at least two options.");
+    if (options.length < 2) throw new Refusal(t("A choice needs at least two options."));
+    return { ...named, options, initial: options[0] };
   }
-  if (sort !== "Number") return { about: named, initial };
-  const [min, max, step] = ["min", "max", "step"].map((key) => numberOf(entered(`helper-${key}`)));
-  if (min === undefined || max === undefined || step === undefined || min >= max || step <= 0) return t("Give a lowest value, a higher one, and a step above 0.");
+  if (sort !== "Number") return { ...named, initial };
   const unit = entered("helper-unit") || undefined;
-  return { about: { ...named, kind: ["°C", "°F"].includes(unit ?? "") ? "setpoint" : undefined, unit, min, max, step }, initial: min };
+  const min = await understand(entered("helper-min"), { type: "number", unit, label: t("Lowest") });
+  const max = await understand(entered("helper-max"), { type: "number", unit, label: t("Highest") });
+  const step = await understand(entered("helper-step"), { type: "number", unit, isDifference: true, label: t("Step") });
+  if (min >= max || step <= 0) throw new Refusal(t("Give a lowest value, a higher one, and a step above 0."));
+  return { ...named, kind: ["°C", "°F"].includes(unit ?? "") ? "setpoint" : undefined, unit, min, max, step, initial: min };
 }
 
 /** @param {string[]} rooms */
 function helperFields(rooms) {
-  const form = document.createElement("div");
+  const fields = document.createElement("div");
   const input = (/** @type {string} */ id, /** @type {string} */ label, value = "") => html`<div class="field"><label for="helper-${id}">${label}</label><input id="helper-${id}" value=${value} /></div>`;
   const draw = (sort = "") =>
     render(
@@ -105,29 +111,24 @@ function helperFields(rooms) {
         ${sort === "Number" ? html`<div class="pairs">${input("min", t("Lowest"), "0")}${input("max", t("Highest"), "100")}${input("step", t("Step"), "1")}${input("unit", t("Unit"))}</div>` : nothing}
         <div class="field"><label for="helper-room">${t("Room")}</label>
           <select id="helper-room"><option value="">${t("Whole house")}</option>${rooms.map((room) => html`<option value=${room}>${room}</option>`)}</select></div>`,
-      form,
+      fields,
     );
   draw();
-  return form;
+  return fields;
 }
 
 /** @param {Device[]} devices */
 async function addHelper(devices) {
   const fields = helperFields(roomsOf(devices).map((room) => room.name).filter(Boolean));
-  while (await confirm(t("New helper"), fields, t("Create"))) {
-    const helper = describedHelper();
-    if (typeof helper === "string") {
-      say(helper);
-      continue;
-    }
-    const wanted = `${HELPERS}.${slug(helper.about.name) || "helper"}`;
-    let path = wanted;
-    for (let number = 2; devices.some((device) => device.path === path); number++) path = `${wanted}_${number}`;
+  async function save() {
+    const helper = await describedHelper();
+    const ifTaken = t("{name} exists already.", helper);
+    if (hasNamesake(HELPERS, helper, devices)) throw new Refusal(ifTaken);
+    const path = freePath(HELPERS, helper.name, "helper", devices);
     const first = helper.initial === undefined ? [] : [{ path, value: helper.initial }];
-    const described = { ...helper.about, area: helper.about.area ?? t("House"), initial: helper.initial };
-    await edit([{ path: `@.about.${path}`, value: described, expect: [] }, ...first], t("Created {name}.", helper.about));
-    return;
+    await write([{ path: `@.about.${path}`, value: helper, expect: [] }, ...first], t("Created {name}.", helper), { ifTaken });
   }
+  await form({ title: t("New helper"), fields, yes: t("Create"), save });
 }
 
 /** A helper has no agent. It is a single value, or a group with the parts of its members. @param {Device} device */

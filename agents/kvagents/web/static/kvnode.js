@@ -1,13 +1,19 @@
 // The API for pages, both built-in and plug-in. See docs/how-to/add-a-page.md.
 
 import * as api from "./api.js";
+import * as downloads from "./download.js";
+import { call, deletion, edit, write } from "./edits.js";
 import { changed, focusSoon, live, poll } from "./live.js";
+import { numberOf } from "./number_of.js";
 import * as parts from "./parts.js";
 import * as paths from "./paths.js";
+import * as periods from "./period_choice.js";
+import { Cancelled, Refusal, Saving, form, mayDiscard, perform } from "./saving.js";
 import { may, session } from "./session.js";
+import { understand } from "./typed.js";
 import * as values from "./values.js";
 import { classMap, html, live as bound, nothing, ref, repeat, svg } from "./vendor/lit.js";
-import { language, locale, numberOf, t } from "./words.js";
+import { language, locale, t } from "./words.js";
 
 /**
  * @typedef {{
@@ -21,7 +27,10 @@ import { language, locale, numberOf, t } from "./words.js";
  *   A page with `isWhole` handles its own scrolling.
  */
 
-export const kv = { api, live, changed, parts, paths, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon, t, language, locale, numberOf };
+/** The one path of every change; saving.js describes it. */
+const changes = { perform, form, Saving, understand, write, edit, call, deletion, mayDiscard, Refusal, Cancelled };
+
+export const kv = { api, changes, live, changed, parts, paths, periods, downloads, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon, t, language, locale, numberOf };
 
 /** @typedef {typeof kv} Kv */
 

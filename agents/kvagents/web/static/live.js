@@ -3,7 +3,7 @@
 import { EventSocket } from "./event_socket.js";
 
 /**
- * @typedef {{path: string, value?: any, time?: string, author?: string, node?: string, dots?: string[],
+ * @typedef {{path: string, value?: any, time?: string, happened?: string, since?: string, author?: string, node?: string, dots?: string[],
  *   conflict?: boolean, expired?: boolean, until?: string, cut?: boolean, deleted?: boolean,
  *   quality?: import("./values.js").Quality, reason?: string, status?: Record<string, any>, point?: Description, follows?: string, timer?: string, explanation?: Explanation, week?: import("./week.js").Week, parts?: {path: string, point: Description}[]}} Row
  * @typedef {{headline?: string, names?: Record<string, string>, advice?: string, detail: string, page: string, subject: string}} Explanation

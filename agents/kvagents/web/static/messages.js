@@ -1,10 +1,11 @@
 // Setting up the channels through which messages reach a phone, each with a test message.
 
-import { ApiError, ask, batch } from "./api.js";
-import { deletion, edit } from "./edits.js";
+import { ask } from "./api.js";
+import { deletion, edit, write } from "./edits.js";
 import { changed, live } from "./live.js";
-import { attempt, confirm, entered, icon } from "./parts.js";
+import { entered, icon } from "./parts.js";
 import { slug, split } from "./paths.js";
+import { Refusal, form, perform, reasonFor } from "./saving.js";
 import { session } from "./session.js";
 import { openErrors, plain, title } from "./values.js";
 import { html, nothing, render, repeat } from "./vendor/lit.js";
@@ -43,7 +44,7 @@ function allowing(server) {
 }
 
 function channelFields() {
-  const form = document.createElement("div");
+  const fields = document.createElement("div");
   const random = [...crypto.getRandomValues(new Uint8Array(10))].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   const input = (/** @type {string[]} */ [key, label]) => html`<div class="field"><label for="channel-${key}">${t(label)}</label>
     <input id="channel-${key}" type=${["token", "password"].includes(key) ? "password" : "text"} autocomplete="off" autocapitalize="none" spellcheck="false" value=${key === "ntfy" ? `https://ntfy.sh/${random}` : ""} />
@@ -54,10 +55,10 @@ function channelFields() {
         <div class="field"><label for="channel-service">${t("Service")}</label>
           <select id="channel-service" @change=${(/** @type {any} */ event) => draw(event.target.value)}>${Object.entries(SERVICES).map(([key, { name }]) => html`<option value=${key}>${t(name)}</option>`)}</select></div>
         ${repeat(Object.entries(SERVICES[service].fields), (/** @type {string[]} */ [key]) => service + key, input)}`,
-      form,
+      fields,
     );
   draw("ntfy");
-  return form;
+  return fields;
 }
 
 /** Read the dialog's fields. */
@@ -100,31 +101,29 @@ export class Messages {
 
   async #add() {
     const agent = split(this.#channels()[0]?.path ?? "")[2] ?? "house";
-    const fields = channelFields();
-    /** @type {string | undefined} */
-    let mistake;
-    while (await confirm(t("New channel"), html`${fields}${mistake ? html`<p class="notice bad" role="alert">${mistake}</p>` : nothing}`, t("Save and test"))) {
+    const save = async () => {
       const { name, entry, secret } = enteredChannel();
       const path = `${CHANNELS}.${agent}.${name}`;
-      mistake = await mistakeIn(path, entry);
-      if (mistake) continue;
-      await batch([allowing(serverOf(entry)), { path, value: entry, expect: [] }]);
-      return this.#test(path, secret);
-    }
+      const mistake = await mistakeIn(path, entry);
+      if (mistake) throw new Refusal(mistake);
+      await write([allowing(serverOf(entry)), { path, value: entry, expect: [] }], t("Created {name}.", { name: title([name]) }));
+      void this.#test(path, secret);
+    };
+    await form({ title: t("New channel"), fields: channelFields(), yes: t("Save and test"), save });
   }
 
   /** @param {string} entry @param {Record<string, string>} [secret] */
-  async #test(entry, secret) {
-    this.#tests.set(entry, t("Sending a test message …"));
-    changed();
-    try {
-      await ask("test-messages", { method: "POST", body: { entry, secret } });
-      this.#tests.set(entry, t("The test message was sent."));
-    } catch (error) {
-      if (!(error instanceof ApiError)) throw error;
-      this.#tests.set(entry, t("The test message was not sent: {message}", error));
-    }
-    changed();
+  #test(entry, secret) {
+    return perform(`test ${entry}`, async () => {
+      this.#tests.set(entry, t("Sending a test message …"));
+      changed();
+      try {
+        await ask("test-messages", { method: "POST", body: { entry, secret } });
+        this.#tests.set(entry, t("The test message was sent."));
+      } catch (error) {
+        this.#tests.set(entry, t("The test message was not sent: {message}", { message: reasonFor(error) }));
+      }
+    });
   }
 
   /** @param {Row} row */
@@ -132,7 +131,7 @@ export class Messages {
     const name = title(split(row.path));
     const error = openErrors().find(({ value }) => plain(value.path) === row.path)?.value;
     const [, server] = /^(\S+) is not allowed/.exec(error?.message ?? "") ?? [];
-    const allow = async () => (await attempt(() => batch([allowing(server)]))) && this.#test(row.path);
+    const allow = async () => (await edit([allowing(server)], t("Allowed {name}.", { name: server }))) && this.#test(row.path);
     const remove = () => edit([deletion(row)], t("Deleted {name}.", { name }), { title: t("Delete {name}?", { name }), yes: t("Delete") });
     return html`<div class="item plain person">
       <div><h3>${name} <span class="tag">${t(SERVICES[serviceOf(row.value)].name)}</span></h3>
@@ -148,7 +147,7 @@ export class Messages {
     if (!this.#watch?.isComplete) return nothing;
     const channels = this.#channels();
     return html`<section class="card">
-      <h2>${t("Messages")}<span class="fill"></span><button @click=${() => attempt(() => this.#add())}>${icon("add")}${t("New channel")}</button></h2>
+      <h2>${t("Messages")}<span class="fill"></span><button @click=${() => this.#add()}>${icon("add")}${t("New channel")}</button></h2>
       ${channels.length ? channels.map((row) => this.#item(row)) : html`<p class="quiet">${t("A channel brings errors and the messages of rules to a phone.")}</p>`}
     </section>`;
   }

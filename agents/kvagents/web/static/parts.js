@@ -2,78 +2,25 @@
 
 import { ApiError, ask, place, set } from "./api.js";
 import { colourOf, hexOf, isColour } from "./colours.js";
+import { confirm, say } from "./dialogs.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
+import { attempt, perform } from "./saving.js";
 import { may } from "./session.js";
-import { degreeOf, stepped, toShown, toStored, unitOf } from "./units.js";
+import { understand } from "./typed.js";
+import { degreeOf, stepped, toShown, unitOf } from "./units.js";
 import { age, asShown, number, plain, text, withClock, withUnit } from "./values.js";
-import { html, live as bound, nothing, repeat, svg } from "./vendor/lit.js";
+import { html, live as bound, nothing, svg } from "./vendor/lit.js";
 import { weekSummary } from "./week.js";
-import { explained, keypadFor, numberOf, t } from "./words.js";
+import { explained, keypadFor, t } from "./words.js";
 import { instantOf, localTime } from "./zone.js";
 
-export { icon, lookOf };
+export { attempt, confirm, icon, lookOf, say };
+export { closeQuestion, entered } from "./dialogs.js";
 export { plot } from "./plot.js";
 
 /** @typedef {import("./values.js").About} About */
 /** @typedef {import("./live.js").Row} Row */
-
-// -- messages and dialogs --------------------------------------------------------------------------------------
-
-/** @typedef {{text: string, action?: string, act?: () => void}} Toast */
-/** @type {Toast[]} */
-const toasts = [];
-const TOAST_MS = 8000;
-
-/**
- * Show a toast, optionally with an action button.
- * @param {string} text
- * @param {string} [action]
- * @param {() => void} [act]
- */
-export function say(text, action, act) {
-  const toast = { text, action, act };
-  toasts.splice(0, toasts.length > 2 ? 1 : 0);
-  toasts.push(toast);
-  changed();
-  setTimeout(() => dismiss(toast), TOAST_MS);
-}
-
-/** @param {Toast} toast */
-function dismiss(toast) {
-  const at = toasts.indexOf(toast);
-  if (at >= 0) toasts.splice(at, 1);
-  changed();
-}
-
-export const drawToasts = () =>
-  html`<div class="toasts" role="status" aria-live="polite">
-    ${toasts.map(
-      (toast) =>
-        html`<div class="toast">
-          <span>${toast.text}</span>
-          ${toast.action ? html`<button @click=${() => (dismiss(toast), toast.act?.())}>${toast.action}</button>` : nothing}
-          <button aria-label=${t("Close")} @click=${() => dismiss(toast)}>✕</button>
-        </div>`,
-    )}
-  </div>`;
-
-/**
- * Run an API call and return its result. If it fails, show a toast and return undefined.
- * @template T
- * @param {() => Promise<T>} act
- * @returns {Promise<T | undefined>}
- */
-export async function attempt(act) {
-  try {
-    return await act();
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    if (error.code === "cas_failed") say(t("Not saved: someone else changed this in the meantime."));
-    else say(error.problem.outcome === "unknown" ? t("{message}. It may have been written: check before you try again.", { message: explained(error.message) }) : explained(error.message));
-    return undefined;
-  }
-}
 
 /**
  * Go to another page once `work` has succeeded, unless the user has moved on in the meantime.
@@ -84,64 +31,6 @@ export async function goAfter(work, hash) {
   const from = location.hash;
   if ((await work) && location.hash === from) location.hash = hash;
 }
-
-/** @type {{title: string, body: any, yes: string, isDanger: boolean, canCancel: boolean, answer: (yes: boolean) => void} | null} */
-let question = null;
-
-/**
- * Show a modal dialog. Resolves to true if the user confirms.
- * @param {string} title
- * @param {any} body
- * @param {string} yes
- * @param {boolean} [isDanger]
- * @param {boolean} [canCancel] false for a dialog that only shows something
- * @returns {Promise<boolean>}
- */
-export function confirm(title, body, yes, isDanger = false, canCancel = true) {
-  question?.answer(false);
-  return new Promise((resolve) => {
-    const answer = (/** @type {boolean} */ given) => {
-      question = null;
-      dialog()?.close(); // gives the focus back
-      changed();
-      resolve(given);
-    };
-    question = { title, body, yes, isDanger, canCancel, answer };
-    changed();
-    requestAnimationFrame(() => dialog()?.showModal());
-  });
-}
-
-/** Close the open dialog, as if it had been cancelled. */
-export const closeQuestion = () => question?.answer(false);
-
-const dialog = () => /** @type {HTMLDialogElement | null} */ (document.querySelector("dialog.question"));
-
-/** @param {KeyboardEvent} event */
-function acceptOnEnter(event) {
-  if (event.key !== "Enter" || event.isComposing || !(event.target instanceof HTMLInputElement)) return;
-  event.preventDefault();
-  question?.answer(true);
-}
-
-/**
- * The text in a field of the dialog that was just answered.
- * @param {string} id
- */
-export const entered = (id) => /** @type {HTMLInputElement | null} */ (document.getElementById(id))?.value.trim() ?? "";
-
-export const drawQuestion = () => repeat(question ? [question] : [], (/** @type {unknown} */ one) => one, drawDialog); // the next question gets fresh fields
-
-const drawDialog = () =>
-  question &&
-  html`<dialog class="question" aria-labelledby="question" @keydown=${acceptOnEnter} @cancel=${() => question?.answer(false)}>
-    <h2 id="question">${question.title}</h2>
-    ${question.body}
-    <div class="actions">
-      ${question.canCancel ? html`<button @click=${() => question?.answer(false)}>${t("Cancel")}</button>` : nothing}
-      <button class=${question.isDanger ? "main danger-main" : "main"} @click=${() => question?.answer(true)}>${question.yes}</button>
-    </div>
-  </dialog>`;
 
 // -- values ----------------------------------------------------------------------------------------------------
 
@@ -177,17 +66,7 @@ export function big(stored, description) {
  * @param {Row | undefined} row
  */
 export const trouble = (quality, row) =>
-  ({ missing: t("no value"), lost: t("no contact"), fault: t("faulty"), unknown: t("unconfirmed") })[quality] ?? t("{age} old", { age: age(row?.time) });
-
-/**
- * Pass on the number in a field, or say that there is none. Browsers' own number fields read 21,5 as 215.
- * @param {(value: number) => void} give
- */
-export const onNumber = (give) => (/** @type {any} */ event) => {
-  const found = numberOf(event.target.value);
-  if (found !== undefined) give(found);
-  else if (event.target.value.trim()) say(t("{text} is not a number.", { text: event.target.value }));
-};
+  ({ missing: t("no value"), lost: t("no contact"), fault: t("faulty"), unknown: t("unconfirmed") })[quality] ?? t("{age} old", { age: age(row?.happened ?? row?.time) });
 
 /** @type {Map<string, {value: any, since: number, dots?: string[]}>} */
 const commands = new Map();
@@ -352,7 +231,8 @@ export function control(path, what, { isWide = false } = {}) {
   if (what.kindName === "text") return field("text", value ?? "", String);
   if (!row && !asked && what.kind?.type === "number") {
     if (isWide && what.kind.part_of === "light") return numberControl(what.min ?? what.kind.min ?? 0, what, label, give, true);
-    return html`<input role="spinbutton" inputmode=${keypadFor(what.min)} class="first" aria-label=${label} placeholder=${unitOf(what)} @change=${onNumber((typed) => give(toStored(typed, what)))} />`;
+    const giveTyped = (/** @type {any} */ { target }) => target.value.trim() && perform(path, async () => give(await understand(target.value, { path, type: "number" })));
+    return html`<input role="spinbutton" inputmode=${keypadFor(what.min)} class="first" aria-label=${label} placeholder=${unitOf(what)} @change=${giveTyped} />`;
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);

@@ -2,11 +2,12 @@
 
 import { ask } from "./api.js";
 import { ROOM_ORDER } from "./devices.js";
-import { deletion, edit, editForGood } from "./edits.js";
+import { deletion, write } from "./edits.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
-import { attempt, confirm, entered, goAfter, icon, say } from "./parts.js";
+import { attempt, entered, goAfter, icon, say } from "./parts.js";
 import { parent, slug, split } from "./paths.js";
+import { Refusal, form, perform } from "./saving.js";
 import { may, session } from "./session.js";
 import { ThingFields } from "./things.js";
 import { about, offeredIcons, plain, words } from "./values.js";
@@ -30,13 +31,12 @@ export async function rowsBelow(path) {
 export const entryAt = async (path) => (await ask("entries", { query: { path, depth: 0 } }).catch(() => null))?.rows[0];
 
 /**
- * Ask for a name and a room. Resolves to undefined if the user cancels.
+ * Ask for a name and a room. Resolves to true once they are saved.
  * @param {string} title
  * @param {{name?: string, room?: string, model?: string}} device
- * @param {string} yes
- * @param {unknown} [more] further fields
+ * @param {{yes: string, more?: unknown, save: (place: {name?: string, area?: string}) => Promise<unknown>}} options `more` are further fields
  */
-export async function askPlace(title, { name = "", room = "", model }, yes, more = nothing) {
+export async function askPlace(title, { name = "", room = "", model }, { yes, more = nothing, save }) {
   const described = await rowsBelow("@.about").catch(() => []);
   const known = [...new Set(described.flatMap((row) => words(row.value?.area) ?? []))].sort();
   const choose = (/** @type {string} */ one) => (/** @type {HTMLInputElement} */ (document.getElementById("device-room")).value = one);
@@ -44,7 +44,7 @@ export async function askPlace(title, { name = "", room = "", model }, yes, more
     <div class="field"><label for="device-name">${t("Name")}</label><input id="device-name" .value=${name} /></div>
     <div class="field"><label for="device-room">${t("Room")}</label><input id="device-room" .value=${room} /></div>
     <div class="actions chips">${known.map((one) => html`<button @click=${() => choose(one)}>${one}</button>`)}</div>${more}`;
-  if (await confirm(title, fields, yes)) return { name: entered("device-name") || undefined, area: entered("device-room") || undefined };
+  return form({ title, fields, yes, save: () => save({ name: entered("device-name") || undefined, area: entered("device-room") || undefined }) });
 }
 
 /**
@@ -88,16 +88,17 @@ function markFields(device, own, changes) {
 /** Name a device and put it into a room. Resolves to true once that is saved. @param {Device} device */
 export async function placeDevice(device, title = t("Name and room")) {
   const entry = `@.about.${device.path}`;
-  const own = await entryAt(entry);
+  const own = await attempt(() => ask("entries", { query: { path: entry, depth: 0 } }).then(({ rows }) => rows[0] ?? { dots: [] }));
+  if (!own) return false;
   /** @type {Record<string, unknown>} */
   const changes = {};
-  const thing = session.rules ? undefined : new ThingFields(device, own?.value ?? {}, changes);
-  const more = html`${thing?.element}${iconField(device, changes)}${session.rules ? nothing : markFields(device, own?.value ?? {}, changes)}`;
-  const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"), more);
-  thing?.close();
-  if (!given) return false;
-  const value = { ...own?.value, ...given, ...changes };
-  return edit([{ path: entry, value, expect: own?.dots ?? [] }], t("Changed {name}.", { name: given.name ?? device.name }));
+  const thing = session.rules ? undefined : new ThingFields(device, own.value ?? {}, changes);
+  const more = html`${thing?.element}${iconField(device, changes)}${session.rules ? nothing : markFields(device, own.value ?? {}, changes)}`;
+  const save = async (/** @type {{name?: string, area?: string}} */ given) => {
+    await thing?.finish();
+    await write([{ path: entry, value: { ...own.value, ...given, ...changes }, expect: own.dots }], t("Changed {name}.", { name: given.name ?? device.name }));
+  };
+  return askPlace(title, { ...device, model: device.main.source?.device?.model }, { yes: t("Save"), more, save }).finally(() => thing?.close());
 }
 
 /** Go through the devices until the user cancels. @param {Device[]} devices */
@@ -149,10 +150,13 @@ export async function replaceDevice(device) {
   const fields = html`<p>${t("The new device takes over its name, room, rules and history.")}</p>
     <div class="field"><label for="successor">${t("New device")}</label>
       <select id="successor"><option value=""></option>${choices.map(({ id, label }) => html`<option value=${id}>${label}</option>`)}</select></div>`;
-  const id = (await confirm(t("Replace {name}", device), fields, t("Replace"))) && entered("successor");
-  if (!id) return;
-  const former = rows.filter((row) => row.value?.adopt_device === id).map(deletion);
-  await editForGood([...former, { ...request, value: { ...request.value, adopt_device: id } }], t("Replaced {name}.", device));
+  const save = async () => {
+    const id = entered("successor");
+    if (!id) throw new Refusal(t("Choose the new device."));
+    const former = rows.filter((row) => row.value?.adopt_device === id).map(deletion);
+    await write([...former, { ...request, value: { ...request.value, adopt_device: id } }], t("Replaced {name}.", device), { isForGood: true });
+  };
+  await form({ title: t("Replace {name}", device), fields, yes: t("Replace"), save });
 }
 
 /** @param {Device} device */
@@ -164,8 +168,8 @@ export async function removeDevice(device) {
   const names = (await rowsBelow(`@.about.${plain(request.value.dest)}`)).map(deletion);
   const writes = [{ ...request, value: { ...request.value, enabled: false } }, ...names];
   const question = { title: t("Remove {name}", device), body: html`<p>${t("You can adopt it again under Set up.")}</p>`, yes: t("Remove") };
-  const write = request.expect.length ? edit : editForGood;
-  await goAfter(write(writes, t("Removed {name}.", device), question), "#/rooms");
+  const remove = () => write(writes, t("Removed {name}.", device), { question, isForGood: !request.expect.length });
+  await goAfter(perform(request.path, remove), "#/rooms");
 }
 
 /** @param {string[]} names in their present order */
@@ -174,6 +178,7 @@ export async function orderRooms(names) {
   const raise = (/** @type {number} */ at) => {
     order.splice(at - 1, 0, ...order.splice(at, 1));
     draw();
+    list.dispatchEvent(new Event("input", { bubbles: true })); // the dialog now has a draft
     /** @type {HTMLElement | undefined} */ (list.querySelectorAll("button")[Math.max(at - 1, 1)])?.focus();
   };
   const item = (/** @type {string} */ name, /** @type {number} */ at) =>
@@ -181,5 +186,6 @@ export async function orderRooms(names) {
   const draw = () => render(order.map(item), list);
   list.className = "order";
   draw();
-  if (await confirm(t("Order of rooms"), list, t("Save"))) await edit([{ path: ROOM_ORDER, value: order, expect: dots }], t("Changed the order of rooms."));
+  const save = () => write([{ path: ROOM_ORDER, value: order, expect: dots }], t("Changed the order of rooms."));
+  await form({ title: t("Order of rooms"), fields: list, yes: t("Save"), save });
 }

@@ -35,6 +35,7 @@ export default function presence(kv) {
   }
 
   async function scan() {
+    if (isScanning) return;
     isScanning = true;
     changed();
     scanned = (await parts.attempt(() => api.ask("calls/inv.scan", { method: "POST", body: {} })))?.rows ?? scanned;
@@ -46,9 +47,12 @@ export default function presence(kv) {
   async function choose(device) {
     const fields = html`<div class="field"><label for="owner">${t("Name")}</label><input id="owner" /></div>
       ${isPrivate(device) ? html`<p class="notice">${t("This is a private Wi-Fi address. Set it to Fixed in the phone's settings for this network, or it may change.")}</p>` : nothing}`;
-    if (!(await parts.confirm(t("Whose phone is this?"), fields, t("Save")))) return;
-    const name = parts.entered("owner");
-    if (name && (await parts.attempt(() => api.ask("calls/inv.choose", { method: "POST", body: { name, mac: device.mac } })))) parts.say(t("The house now knows when {name} is at home.", { name }));
+    async function save() {
+      const name = parts.entered("owner");
+      if (!name) throw new kv.changes.Refusal(t("Give it a name."));
+      await kv.changes.call("inv.choose", { name, mac: device.mac }, () => t("The house now knows when {name} is at home.", { name }));
+    }
+    await kv.changes.form({ title: t("Whose phone is this?"), fields, yes: t("Save"), save });
   }
 
   /** @param {Seen} device */

@@ -2,8 +2,8 @@
 
 import { ask, place } from "./api.js";
 import { live } from "./live.js";
-import { attempt } from "./parts.js";
 import { split } from "./paths.js";
+import { perform } from "./saving.js";
 import { may } from "./session.js";
 import { ago, plain } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
@@ -30,7 +30,7 @@ export function recentQuestions() {
 /** @param {Row} row */
 function drawButtons({ path, value }) {
   if (!may("write", split(path).slice(2, -1).join("."))) return nothing;
-  const press = (/** @type {string} */ action) => attempt(() => ask(`answers/${place(path)}`, { method: "POST", body: { action } }));
+  const press = (/** @type {string} */ action) => perform(path, () => ask(`answers/${place(path)}`, { method: "POST", body: { action } }));
   return html`<div class="actions">${value.actions.map((/** @type {any} */ one) => html`<button @click=${() => press(one.action)}>${one.title}</button>`)}</div>`;
 }
 

@@ -3,7 +3,8 @@
 import { withLastUse } from "./access.js";
 import { ask } from "./api.js";
 import { live } from "./live.js";
-import { attempt, confirm, say } from "./parts.js";
+import { say } from "./parts.js";
+import { Refusal, form } from "./saving.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
 import { locale, t } from "./words.js";
@@ -42,6 +43,7 @@ export function roleFields(allRooms, person = {}) {
     <label><input type="checkbox" .checked=${entrances} @change=${(/** @type {any} */ event) => (entrances = event.target.checked)} />${t("May open outer doors and gates")}</label></fieldset>`;
   const elsewhere = () => html`<p class="quiet small">${t("Apple Home and Home Assistant have their own users. These limits do not apply there.")}</p>`;
   function chosen() {
+    if (role === "guest" && (!rooms.size || lastDay < dayOf(live.now()))) throw new Refusal(t("A guest needs a room, and a last day that has not passed."));
     if (role === "guest") return { role, rooms: [...rooms], until: instantOf(`${lastDay}T23:59:59`).toJSON() };
     return role === "child" ? { role, entrances } : { role };
   }
@@ -70,9 +72,11 @@ export function roleInWords({ role, groups, entrances, rooms = [], until }) {
 /** Returns the warnings about the new role. @type {(person: Person, allRooms: () => string[]) => Promise<string[]>} */
 export async function changeRole(person, allRooms) {
   const { element, chosen } = roleFields(allRooms, person);
-  if (!(await confirm(person.user, element, t("Save")))) return [];
-  const change = await attempt(() => ask(routeOf(person), { method: "PUT", body: chosen() }));
-  return change?.warnings ?? [];
+  /** @type {string[]} */
+  let warnings = [];
+  const save = async () => ({ warnings } = await ask(routeOf(person), { method: "PUT", body: chosen() }));
+  if (await form({ title: person.user, fields: element, yes: t("Save"), save })) say(t("Saved."));
+  return warnings;
 }
 
 /** Remove a person, or the login of one of their phones. An operator loses only a login. Returns what remains. @type {(person: Person) => Promise<string[]>} */
@@ -84,8 +88,9 @@ export async function revoke(person) {
       ${person.operator ? nothing : html`<option value="">${t("All of these")}</option>`}${person.logins.map(option)}
     </select></div>`;
   const body = html`${person.logins.length > 1 ? choice : nothing}<p>${t("The phone is logged out at once, and its invitation no longer works.")}</p>`;
-  if (!(await confirm(t("Revoke {name}", { name: person.user }), body, t("Revoke"), true))) return [];
-  const removal = await attempt(() => ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } }));
-  if (removal) say(t("Revoked."));
-  return removal?.remains ?? [];
+  /** @type {string[]} */
+  let remains = [];
+  const save = async () => ({ remains } = await ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } }));
+  if (await form({ title: t("Revoke {name}", { name: person.user }), fields: body, yes: t("Revoke"), isDanger: true, save })) say(t("Revoked."));
+  return remains;
 }

@@ -1,7 +1,7 @@
 // A device's details as a sheet over the rooms. The address is the device's, and the history entry says what lies
 // beneath. So Back closes the sheet, a reload keeps it, and the address alone shows the device as a page.
 
-import { confirm } from "./parts.js";
+import { mayDiscard } from "./saving.js";
 import { html } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -29,8 +29,7 @@ export function openSheet(event) {
 async function close(event) {
   if (event.target !== event.currentTarget) return;
   event.preventDefault();
-  const hasDraft = !!sheetElement()?.querySelector(".unsaved");
-  if (hasDraft && !(await confirm(t("Not saved yet"), "", t("Discard"), true))) return;
+  if (!(await mayDiscard())) return;
   if (isClosing || !beneath()) return; // a double tap must not leave the page
   isClosing = true;
   history.go(-history.state.depth);

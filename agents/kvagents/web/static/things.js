@@ -1,13 +1,15 @@
 // What a thing is: its type, whether it is an entrance, the contacts of a door, and the members of a group.
 
 import { House, roomsOf, spokenNames } from "./devices.js";
-import { edit } from "./edits.js";
+import { write } from "./edits.js";
 import { onFrame } from "./live.js";
-import { confirm, entered, onNumber, say } from "./parts.js";
-import { slug } from "./paths.js";
+import { freePath, hasNamesake } from "./new_names.js";
+import { entered } from "./parts.js";
+import { Refusal, form } from "./saving.js";
+import { understand } from "./typed.js";
 import { about, deviceTypes, plain } from "./values.js";
 import { html, live as bound, nothing, render, repeat } from "./vendor/lit.js";
-import { numberOf, t } from "./words.js";
+import { t } from "./words.js";
 
 /** @typedef {import("./devices.js").Device} Device */
 
@@ -75,29 +77,26 @@ export async function addGroup(devices) {
       boxes,
     );
   draw();
-  while (await confirm(t("New group"), boxes, t("Create"))) {
+  async function save() {
     const name = entered("group-name");
-    if (!name || members.length < 2) {
-      say(name ? t("A group needs at least two members.") : t("Give it a name."));
-      continue;
-    }
-    const wanted = `${GROUPS}.${slug(name) || "group"}`;
-    let path = wanted;
-    for (let number = 2; devices.some((device) => device.path === path); number++) path = `${wanted}_${number}`;
+    if (!name) throw new Refusal(t("Give it a name."));
+    if (members.length < 2) throw new Refusal(t("A group needs at least two members."));
     const rooms = new Set(devices.filter((device) => members.includes(device.path)).map((device) => device.room));
-    const area = (rooms.size === 1 && [...rooms][0]) || t("House");
-    await edit(
-      [{ path: `@.about.${path}`, value: { name, area, members }, expect: [] }],
-      t("Created {name}.", { name }),
-    );
-    return;
+    const group = { name, area: (rooms.size === 1 && [...rooms][0]) || t("House"), members };
+    const ifTaken = t("{name} exists already.", group);
+    if (hasNamesake(GROUPS, group, devices)) throw new Refusal(ifTaken);
+    const path = `@.about.${freePath(GROUPS, name, "group", devices)}`;
+    await write([{ path, value: group, expect: [] }], t("Created {name}.", group), { ifTaken });
   }
+  await form({ title: t("New group"), fields: boxes, yes: t("Create"), save });
 }
 
 /** The fields that say what a device is. They note what is edited in `changes`. */
 export class ThingFields {
   element = document.createElement("div");
   #house = new House();
+  /** The text in the field for the travel time, once it has been typed in. @type {string | undefined} */
+  #travel;
   #stop = onFrame(() => this.#draw());
 
   /**
@@ -110,6 +109,14 @@ export class ThingFields {
     this.own = own;
     this.changes = changes;
     this.#draw();
+  }
+
+  /** Note what the typed texts mean. Throws like any change. */
+  async finish() {
+    if (this.#travel === undefined || !this.element.querySelector("#travel")) return;
+    const label = t("Seconds from one end to the other");
+    const seconds = this.#travel && (await understand(this.#travel, { type: "number", unit: "s", min: 0, label }));
+    this.#give({ type: "door", travel: seconds || undefined });
   }
 
   close() {
@@ -206,12 +213,9 @@ export class ThingFields {
         </select>
       </div>`;
     };
-    const giveTravel = (/** @type {any} */ { target }) => {
-      const seconds = numberOf(target.value);
-      this.#give({ type: "door", travel: seconds && seconds > 0 ? seconds : undefined });
-    };
+    const giveTravel = (/** @type {any} */ { target }) => (this.#travel = target.value.trim());
     return html`${contactField(0, t("Contact while it is shut"))}
     ${contacts.length ? contactField(1, t("Contact while it is fully open")) : html`<p class="quiet small field">${t("Without a contact, it cannot be told to open or close.")}</p>`}
-    ${contacts.length ? html`<div class="field"><label for="travel">${t("Seconds from one end to the other")}</label><input id="travel" inputmode="decimal" placeholder=${USUAL_TRAVEL_S} value=${String(this.own.travel ?? "").replace(/ ?s$/, "")} @input=${giveTravel} @change=${onNumber(() => {})} /></div>` : nothing}`;
+    ${contacts.length ? html`<div class="field"><label for="travel">${t("Seconds from one end to the other")}</label><input id="travel" inputmode="decimal" placeholder=${USUAL_TRAVEL_S} value=${String(this.own.travel ?? "").replace(/ ?s$/, "")} @input=${giveTravel} /></div>` : nothing}`;
   }
 }

@@ -1,12 +1,11 @@
 // Formats values. Their meaning and their quality come from the server.
 
-import { parseExact } from "./api.js";
 import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
 import { escape, shown, split } from "./paths.js";
 import { above, may, mayConfigure, session } from "./session.js";
 import { shownAs, toShown } from "./units.js";
-import { TIME_OF_DAY, explained, household, locale, numberOf, t } from "./words.js";
+import { TIME_OF_DAY, explained, household, locale, t } from "./words.js";
 import { formatted } from "./zone.js";
 
 export { explained };
@@ -129,16 +128,10 @@ export const inLanguage = (name, kind) => (Object.hasOwn(kinds, kind) && kinds[k
 export const words = (value) => (typeof value === "string" && value.trim()) || undefined;
 
 /**
- * Parse user input as JSON, or as a number with a decimal comma, falling back to text.
- * @param {string} text
+ * A number for a field: with all its digits, the locale's decimal mark, and no separators of thousands.
+ * @param {number | {rawJSON: string}} value
  */
-export function typed(text) {
-  try {
-    return parseExact(text);
-  } catch {
-    return (/[,.]/.test(text) ? numberOf(text) : undefined) ?? text;
-  }
-}
+export const editable = (value) => JSON.stringify(value).replace(".", (1.5).toLocaleString(locale).includes(",") ? "," : ".");
 
 /**
  * Return the paths that must be watched to use {@link about} and {@link verdict} on these paths: no others.

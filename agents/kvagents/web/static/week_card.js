@@ -1,9 +1,10 @@
 // The week on a device's page: its grid, saving it, an absence, and the first week of a device that has none.
 
 import { ask, condition, place } from "./api.js";
-import { offerUndo } from "./edits.js";
+import { call, offerUndo } from "./edits.js";
 import { focusSoon, live } from "./live.js";
-import { attempt, confirm, entered, icon, lookOf, say } from "./parts.js";
+import { entered, icon, lookOf } from "./parts.js";
+import { Refusal, form, perform } from "./saving.js";
 import { mayMakeRules } from "./session.js";
 import { setpointsOf } from "./states.js";
 import { about, spoken } from "./values.js";
@@ -77,14 +78,13 @@ export class WeekCard {
 
   /** @param {Slot[]} slots @param {import("./week.js").Away | undefined} away @param {string[]} dots */
   async #put(slots, away, dots) {
-    const written = await attempt(() => ask(`weeks/${place(this.#path)}`, { method: "PUT", body: { slots, away }, headers: condition(dots) }));
-    if (written && String(dots) === String(this.#dots) && this.#grid.isEdited) this.#dots = [written.dot];
-    if (written) offerUndo(t("Changed {name}.", about(this.#path)), written.undo, t("Saved."));
-    return !!written;
+    const written = await ask(`weeks/${place(this.#path)}`, { method: "PUT", body: { slots, away }, headers: condition(dots) });
+    if (String(dots) === String(this.#dots) && this.#grid.isEdited) this.#dots = [written.dot];
+    offerUndo(t("Changed {name}.", about(this.#path)), written.undo, t("Saved."));
   }
 
   async #save() {
-    if (!(await this.#put(this.#grid.slots, live.get(this.#path)?.week?.away, this.#dots ?? []))) return;
+    await this.#put(this.#grid.slots, live.get(this.#path)?.week?.away, this.#dots ?? []);
     this.#grid.isEdited = this.#isNew = false;
     focusSoon(".day-name[aria-pressed=true]");
   }
@@ -94,11 +94,8 @@ export class WeekCard {
     const times = (/** @type {number} */ day) => Object.fromEntries(this.#grid.slots.filter((slot) => slot.day === day).map((slot) => [slot.time, slot.value]));
     const week = Object.fromEntries(DAY_KEYS.map((key, day) => [key, times(day)]).filter(([, own]) => Object.keys(own).length));
     const body = { path, week, name: t("{name} week", device), zone: Intl.DateTimeFormat().resolvedOptions().timeZone };
-    const made = await attempt(() => ask("calls/rules.week", { method: "POST", body }));
-    if (!made) return;
-    this.#path = made.path;
+    this.#path = (await call("rules.week", body, () => t("Created {name}.", body), { toast: t("Saved.") })).path;
     this.#discard();
-    offerUndo(t("Created {name}.", body), made.undo, t("Saved."));
   }
 
   /** Drop the week of a setpoint that the thermostat's mode no longer chooses. */
@@ -138,17 +135,19 @@ export class WeekCard {
     drawValue();
     const fields = html`<div class="field"><label for="away-end">${t("Back on")}</label><input id="away-end" type="datetime-local" min=${now} value="${sunday}T${BACK_AT}" /></div>
       <div class="field"><b>${t("Meanwhile")}</b>${meanwhile}</div>`;
-    if (!(await confirm(t("Away"), fields, t("Save")))) return;
-    const end = entered("away-end");
-    if (end > now) await this.#setAway({ begin: localTime(live.now(), week.zone), end, value });
-    else say(t("Choose a time in the future."));
+    const save = async () => {
+      const end = entered("away-end");
+      if (end <= localTime(live.now(), week.zone)) throw new Refusal(t("Choose a time in the future."));
+      await this.#setAway({ begin: now, end, value });
+    };
+    await form({ title: t("Away"), fields, yes: t("Save"), save });
   }
 
   /** @param {import("./week.js").Away} away @param {About} what @param {boolean} mayEdit */
   #absence(away, what, mayEdit) {
     const time = new Date(`${away.end}Z`).toLocaleString(locale, { weekday: "long", day: "numeric", month: "short", ...TIME_OF_DAY, timeZone: "UTC" });
     return html`<p class="notice absence">${icon("away")}<span>${t("Away until {time}: {value}", { time, value: spoken(away.value, what) })}</span>
-      ${mayEdit ? html`<button @click=${() => this.#setAway(undefined)}>${t("We are back")}</button>` : nothing}</p>`;
+      ${mayEdit ? html`<button @click=${() => perform("week", () => this.#setAway(undefined))}>${t("We are back")}</button>` : nothing}</p>`;
   }
 
   /**
@@ -179,7 +178,7 @@ export class WeekCard {
     const local = localTime(live.now(), week?.zone);
     if (!this.#hasChosenDay) this.#grid.day = dayOf(local);
     this.#hasChosenDay = true;
-    const save = () => (!this.#path && device && follower ? this.#create(device, follower.path) : this.#save());
+    const save = () => perform("week", async () => this.#grid.isEdited && (!this.#path && device && follower ? this.#create(device, follower.path) : this.#save()));
     const colour = what.unit.startsWith("°") ? "orange" : lookOf(what.kindName).colour;
     return html`<section class="card week-card" data-colour=${colour}>
       <h2>${t("Week")}<span class="fill"></span>

@@ -170,8 +170,8 @@ export default {
   "Send a test message under Set up.": "Unter Einrichten eine Testnachricht senden.",
   "Check the computer's power and network cable.": "Strom und Netzwerkkabel des Rechners prüfen.",
   "Run kv doctor there.": "Dort kv doctor ausführen.",
-  "Dashboard saved. Keep earlier versions, so that you can undo changes?":
-    "Ansicht gespeichert. Frühere Versionen aufheben, um Änderungen zurücknehmen zu können?",
+  "Keep earlier versions, so that you can undo changes?":
+    "Frühere Versionen aufheben, um Änderungen zurücknehmen zu können?",
   "Keep them": "Aufheben",
   "Move left:": "Nach links:",
   "Move right:": "Nach rechts:",
@@ -238,10 +238,6 @@ export default {
   "Value": "Wert",
   "Resolve": "Auflösen",
   "This value has conflicting versions.": "Dieser Wert hat widersprüchliche Versionen.",
-  "JSON, or plain text. It is saved only if nobody else has changed it in the meantime.":
-    "JSON oder einfacher Text. Gespeichert wird nur, wenn niemand den Wert inzwischen geändert hat.",
-  "This is not a number. To store a text, put it in double quotes.":
-    "Das ist keine Zahl. Ein Text muss in doppelten Anführungszeichen stehen.",
   "History": "Verlauf",
   "Time span": "Zeitraum",
   "Hour": "Stunde",
@@ -499,7 +495,6 @@ export default {
   "Conflict at {name}": "Konflikt bei {name}",
   "too large to show": "zu groß zum Anzeigen",
   "{author} at {node}": "{author} auf {node}",
-  "JSON, or plain text. It replaces all versions.": "JSON oder einfacher Text. Er ersetzt alle Versionen.",
   "Acknowledge this error?": "Diesen Fehler quittieren?",
   "Comment": "Kommentar",
   "new cable is ordered": "neues Kabel ist bestellt",
@@ -790,4 +785,14 @@ export default {
     "Wer diesen Code scannt, ist bis zum Widerruf als {name} angemeldet.",
   "{name} is in the list already. Choose Invite there.": "{name} steht schon in der Liste. Dort „Einladen“ wählen.",
   "Later": "Später",
+  "Your changes will be lost.": "Die Änderungen gehen verloren.",
+  "Which number is {text}?": "Welche Zahl ist mit {text} gemeint?",
+  "It replaces all versions.": "Er ersetzt alle Versionen.",
+  "Acknowledged: {error}": "Quittiert: {error}",
+  "{name} exists already.": "{name} gibt es schon.",
+  "Choose the new device.": "Bitte das neue Gerät wählen.",
+  "A guest needs a room, and a last day that has not passed.":
+    "Ein Gast braucht einen Raum und einen letzten Tag, der noch nicht vorbei ist.",
+  "Allowed {name}.": "{name} ist erlaubt.",
+  "JSON": "JSON",
 };

@@ -103,4 +103,10 @@ export default {
   "use its own button": "bitte seinen eigenen Taster benutzen",
   "the door's state is unknown, because {reason}": "der Zustand des Tors ist unbekannt: {reason}",
   "its contact has not been read yet": "sein Kontakt wurde noch nicht gelesen",
+  "the field is empty": "Das Feld ist leer",
+  "expected JSON, not {value}": "Erwartet wird JSON, nicht {value}",
+  "expected {yes} or {no}, not {value}": "Erlaubt ist {yes} oder {no}, nicht {value}",
+  "expected a time of day such as 06:30, not {value}": "Erwartet wird eine Uhrzeit wie 06:30, nicht {value}",
+  "{name} follows a week already; change that one, or switch on or delete its rule":
+    "{name} folgt schon einem Wochenplan. Diesen ändern, oder seine Regel einschalten oder löschen",
 };

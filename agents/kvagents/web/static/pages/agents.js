@@ -1,7 +1,7 @@
 // The Agents page: status, values, and configuration forms generated from schemas.
 
 import { deletion, edit as editHouse } from "../edits.js";
-import { field } from "../form.js";
+import { attributesOf, field } from "../form.js";
 
 const STATUS = "@.status.agent.";
 /** The number of attributes that the editor shows before it is expanded. */
@@ -18,11 +18,11 @@ const FIRST = /** @type {Record<string, string[][]>} */ ({
   mqtt: [["dest"], ["topic", "field", "kind", "dest", "command_topic", "src"]],
 });
 
-/** @typedef {import("../form.js").State & {path: string, dots: string[], name: string, json: string | null, keys: string[]}} Draft */
+/** @typedef {import("../form.js").State & {path: string, dots: string[], name: string, json: string | null, keys: string[], isEdited?: boolean}} Draft */
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function agents(kv) {
-  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
+  const { api, changes, live, changed, html, nothing, paths, values, parts, t } = kv;
   /** @type {Record<string, any>} */
   let schemas = {};
   /** @type {import("../live.js").Watch[]} */
@@ -38,6 +38,7 @@ export default function agents(kv) {
   /** Likely mistakes in the entry that was saved last. @type {string[]} */
   let warnings = [];
   let hasAll = false;
+  const saving = new changes.Saving();
   /** The log of the running agent that is shown, oldest line first. @type {{agent: string, rows: any[] | null, isWhole: boolean, stop: () => void} | null} */
   let log = null;
 
@@ -124,7 +125,8 @@ export default function agents(kv) {
       return first.length + (siblings.some((one) => Object.hasOwn(one.value ?? {}, key)) ? 0 : key in inherited ? 1 : 2);
     };
     const keys = Object.keys({ ...attributes(), ...own }).sort((a, b) => rank(a) - rank(b));
-    draft = { keys, path, name: "", dots: row?.dots ?? [], values: own, inherited, wrong: {}, json: hasSchema ? null : JSON.stringify(own, null, 2) };
+    draft = { keys, path, name: "", dots: row?.dots ?? [], values: own, texts: {}, inherited, wrong: {}, json: hasSchema ? null : JSON.stringify(own, null, 2) };
+    saving.reset();
     problems = [];
     hasAll = false;
     kv.focusSoon(".editor :is(input, select, textarea)");
@@ -137,7 +139,10 @@ export default function agents(kv) {
     await loading;
     const fields = html`<div class="field"><label for="kind">${t("Kind")}</label><select id="kind">${Object.keys(schemas).map((kind) => html`<option>${kind}</option>`)}</select></div>
       <div class="field"><label for="name">${t("Name")}</label><input id="name" value="house" /></div>`;
-    if ((await parts.confirm(t("New agent"), fields, t("Continue"))) && parts.entered("name")) kv.go(`#/agents/${parts.entered("kind")}/${encodeURIComponent(parts.entered("name"))}`);
+    async function save() {
+      if (!parts.entered("name")) throw new changes.Refusal(t("Give it a name."));
+    }
+    if (await changes.form({ title: t("New agent"), fields, yes: t("Continue"), save })) kv.go(`#/agents/${parts.entered("kind")}/${encodeURIComponent(parts.entered("name"))}`);
   }
 
   /**
@@ -149,25 +154,21 @@ export default function agents(kv) {
     if (!draft) return;
     const mine = draft;
     const path = mine.path.endsWith(".") ? `${mine.path}${mine.name.trim()}` : mine.path;
-    if (path.endsWith(".")) return;
-    let value = mine.values;
-    if (mine.json !== null) {
-      try {
-        value = api.parseExact(mine.json);
-      } catch (error) {
-        mine.wrong.json = String(error);
-        return changed();
+    const isSaved = await saving.run(async () => {
+      if (path.endsWith(".")) throw new changes.Refusal(t("Give it a name."));
+      const value = mine.json === null ? await attributesOf(mine, attributes()) : await changes.understand(mine.json, { type: "json", isExact: true });
+      const found = isChecked && mine.json === null ? await check(path, value) : [];
+      const atField = found.filter((one) => one.path === path && mine.keys.includes(one.key ?? ""));
+      mine.wrong = Object.fromEntries(atField.map((one) => [one.key, one.message]));
+      problems = found.filter((one) => !atField.includes(one));
+      if (found.length) {
+        kv.focusSoon(".editor [aria-invalid=true], .editor .notice");
+        throw new changes.Cancelled();
       }
-    }
-    const found = isChecked && mine.json === null ? await parts.attempt(() => check(path, value)) : [];
-    if (!found) return;
-    const atField = found.filter((one) => one.path === path && mine.keys.includes(one.key ?? ""));
-    mine.wrong = Object.fromEntries(atField.map((one) => [one.key, one.message]));
-    problems = found.filter((one) => !atField.includes(one));
-    if (found.length) return kv.focusSoon(".editor [aria-invalid=true], .editor .notice");
-    const isSaved = await editHouse([{ path, value, expect: mine.dots }], t("Saved."));
+      const ifTaken = mine.dots.length ? undefined : t("{name} exists already.", { name: path });
+      await changes.write([{ path, value, expect: mine.dots }], t("Changed {name}.", { name: path }), { toast: t("Saved."), ifTaken });
+    });
     if (isSaved && draft === mine) draft = null;
-    changed();
     if (isSaved) await loadWarnings(path);
   }
 
@@ -299,17 +300,18 @@ export default function agents(kv) {
   /** @param {Draft} mine */
   function editor(mine) {
     const [properties, { keys }] = [attributes(), mine];
-    const shown = keys.filter((key, at) => hasAll || at < SHOWN || key in mine.values || key in mine.wrong);
+    const shown = keys.filter((key, at) => hasAll || at < SHOWN || key in mine.values || key in mine.texts || key in mine.wrong);
     const isNew = mine.path.endsWith(".");
-    return html`<section class="card editor">
+    return html`<section class="card editor ${mine.isEdited ? "unsaved" : ""}">
       <h2>${isNew ? t("New entry") : mine.path}</h2>
-      <form @submit=${save}>
+      <form @submit=${save} @input=${() => ((mine.isEdited = true), changed())}>
         ${isNew ? html`<div class="field"><label for="entry">${t("Name")}</label><input id="entry" class="mono" required .value=${mine.name} @input=${(/** @type {any} */ event) => (mine.name = event.target.value)} /><span class="hint">${t("The entry goes below {path}", { path: mine.path.slice(0, -1) })}</span></div>` : nothing}
         ${problems.map((one) => html`<p class="notice bad offline" role="alert" tabindex="-1">${one.path}: ${one.message}</p>`)}
         ${mine.json === null
           ? kv.repeat(shown, String, (/** @type {string} */ key) => field(key, properties[key] ?? {}, mine, changed))
-          : html`<div class="field"><label for="json">${t("Attributes")}</label><textarea id="json" class="mono" rows="12" .value=${mine.json} @input=${(/** @type {any} */ event) => (mine.json = event.target.value)}></textarea><span class="hint">${t("JSON. This kind of agent is not installed here, so nothing checks it.")}</span>${mine.wrong.json ? html`<span class="wrong" role="alert">${mine.wrong.json}</span>` : nothing}</div>`}
+          : html`<div class="field"><label for="json">${t("Attributes")}</label><textarea id="json" class="mono" rows="12" .value=${mine.json} @input=${(/** @type {any} */ event) => (mine.json = event.target.value)}></textarea><span class="hint">${t("JSON. This kind of agent is not installed here, so nothing checks it.")}</span></div>`}
         ${mine.json === null && shown.length < keys.length ? html`<p><button type="button" class="plain" @click=${() => ((hasAll = true), changed())}>${t("{count} more attributes", { count: keys.length - shown.length })}</button></p>` : nothing}
+        ${saving.notice()}
         <div class="actions">
           ${kv.may("write", rootOf(chosen)) ? html`<button class="main">${t("Save")}</button>` : nothing}<button type="button" @click=${() => ((draft = null), changed())}>${t("Cancel")}</button>
           ${mine.json === null && (problems.length || Object.keys(mine.wrong).length) ? html`<button type="button" @click=${(/** @type {Event} */ event) => save(event, false)}>${t("Save anyway")}</button>` : nothing}

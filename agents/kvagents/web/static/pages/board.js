@@ -14,7 +14,7 @@ const KEPT = { pattern: `${BOARDS}.#`, versions: 20 };
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function board(kv) {
-  const { api, live, changed, html, nothing, repeat, paths, values, parts, t } = kv;
+  const { api, changes, live, changed, html, nothing, repeat, paths, values, parts, t } = kv;
   const byRoom = rooms(kv);
   let name = FIRST;
   /** @type {import("../live.js").Watch | null} */
@@ -24,6 +24,8 @@ export default function board(kv) {
   let watched = "";
   /** @type {Tile[] | null} */
   let draft = null;
+  /** The draft as it was when arranging began, in JSON. */
+  let arranged = "";
   let dragged = -1;
   let adding = "";
   /** @type {string[]} */
@@ -86,6 +88,7 @@ export default function board(kv) {
   async function edit() {
     const first = byRoom.mainParts().slice(0, MOST_FOUND).map(({ path, kind }) => ({ path, size: WIDE.includes(kind) ? "2x1" : "1x1" }));
     draft = showsRooms() ? first : tiles().map((tile) => ({ ...tile }));
+    arranged = JSON.stringify(draft);
     edited = live.get(entry())?.dots ?? [];
     kv.focusSoon("#add-tile");
     known = (await parts.attempt(() => plainValues(kv, 1000))) ?? [];
@@ -93,23 +96,23 @@ export default function board(kv) {
   }
 
   async function save() {
-    const row = live.get(entry());
+    if (!draft) return;
     const value = { title: stored()?.title ?? title(name), tiles: draft };
-    if (!(await parts.attempt(() => api.set(entry(), value, edited)))) return;
+    const isNew = !live.get(entry());
+    if (!(await changes.edit([{ path: entry(), value, expect: edited }], t("Dashboard saved.")))) return;
     draft = null;
-    changed();
-    if (row) return;
+    if (!isNew) return;
     const isKept = await api.ask("entries", { query: { path: "@.history.web" } }).then(({ rows }) => rows.length, () => 1);
-    if (isKept || !kv.may("write", "@.history.web")) parts.say(t("Dashboard saved."));
-    else parts.say(t("Dashboard saved. Keep earlier versions, so that you can undo changes?"), t("Keep them"), () => void parts.attempt(() => api.set("@.history.web", KEPT, [])));
+    if (isKept || !kv.may("write", "@.history.web")) return;
+    parts.say(t("Keep earlier versions, so that you can undo changes?"), t("Keep them"), () => void changes.edit([{ path: "@.history.web", value: KEPT, expect: [] }], t("Saved.")));
   }
 
-  async function undo() {
-    if (await parts.attempt(() => api.ask(`undo/${api.place(entry())}`, { method: "POST", body: {} }))) {
+  const undo = () =>
+    changes.perform(entry(), async () => {
+      await api.ask(`undo/${api.place(entry())}`, { method: "POST", body: {} });
       draft = null;
       parts.say(t("Restored the previous dashboard."));
-    }
-  }
+    });
 
   /**
    * @param {number} from
@@ -133,18 +136,23 @@ export default function board(kv) {
     event.preventDefault();
     if (!adding.trim() || !draft) return;
     // The server refuses a bad path, and gives the canonical spelling of a good one.
-    const checked = await parts.attempt(() => api.ask(`history/${api.place(adding.trim())}`, { query: { limit: 1 } }));
-    if (!checked) return;
-    draft?.push({ path: checked.path, size: "1x1" });
-    adding = "";
-    changed();
+    await changes.perform("tile", async () => {
+      const checked = await api.ask(`history/${api.place(adding.trim())}`, { query: { limit: 1 } });
+      draft?.push({ path: checked.path, size: "1x1" });
+      adding = "";
+    });
   }
 
   async function create() {
-    const yes = await parts.confirm(t("New dashboard"), html`<div class="field"><label for="board-name">${t("Name")}</label><input id="board-name" /></div>`, t("Create"));
-    const text = parts.entered("board-name");
-    if (!yes || !text) return;
-    await parts.goAfter(parts.attempt(() => api.set(entry(text), { title: text, tiles: [] }, [])), `#//${encodeURIComponent(text)}`);
+    const fields = html`<div class="field"><label for="board-name">${t("Name")}</label><input id="board-name" /></div>`;
+    let text = "";
+    async function save() {
+      text = parts.entered("board-name");
+      if (!text) throw new changes.Refusal(t("Give it a name."));
+      const gaps = { name: text };
+      await changes.write([{ path: entry(text), value: { title: text, tiles: [] }, expect: [] }], t("Created {name}.", gaps), { ifTaken: t("{name} exists already.", gaps) });
+    }
+    if (await changes.form({ title: t("New dashboard"), fields, yes: t("Create"), save })) kv.go(`#//${encodeURIComponent(text)}`);
   }
 
   // -- drawing ---------------------------------------------------------------------------------------------------
@@ -203,7 +211,7 @@ export default function board(kv) {
 
   function head() {
     const names = [...new Set([FIRST, ...(boards ? [...boards.rows.keys()].map((path) => paths.shown(paths.split(path)[2] ?? FIRST)) : [])])];
-    return html`<div class="page-head">
+    return html`<div class="page-head ${draft && JSON.stringify(draft) !== arranged ? "unsaved" : ""}">
       <h1>${stored()?.title ?? (name === FIRST ? t("Home") : title(name))}</h1>
       ${names.length > 1
         ? html`<nav class="tabs" aria-label=${t("Dashboards")}>${names.map((one) => (one === name ? nothing : html`<a class="button" href="#//${encodeURIComponent(one)}">${live.get(entry(one))?.value?.title ?? title(one)}</a>`))}</nav>`

@@ -1,10 +1,13 @@
 // What needs attention: questions, conflicts, errors, and recent network cuts.
 
+import { loadConflicts } from "../conflicts.js";
 import { drawCuts } from "../cuts.js";
 import { nameOf } from "../devices.js";
 import { Follower } from "../follower.js";
+import { Concerns } from "../overview.js";
 import { drawQuestions, openQuestions } from "../questions.js";
 import { who } from "../story.js";
+import { unitOf } from "../units.js";
 
 /** @typedef {{dot: string, value?: any, deleted?: boolean, cut?: boolean, time: string, author: string, node: string}} Version */
 /** @typedef {{path: string, value: any, dots: string[], siblings: Version[]}} Conflict */
@@ -16,13 +19,14 @@ const PLACES = { value: "Open the device", rules: "Open the rule", agents: "Open
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function inbox(kv) {
-  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
+  const { changes, live, changed, html, nothing, paths, values, parts, t } = kv;
   /** @type {Conflict[] | null} */
   let conflicts = null;
   let hasKnown = false;
   let stop = () => {};
   /** Brings the names and units of the values in conflict. */
   const described = new Follower();
+  const concerns = new Concerns();
 
   /** The value that a path is about: itself, or the one that takes its commands there. @param {string} path */
   function pointOf(path) {
@@ -34,10 +38,9 @@ export default function inbox(kv) {
   const called = (path) => (live.described(pointOf(path)) && !["@", "agent"].includes(paths.split(path)[0]) ? nameOf(pointOf(path)) : path);
 
   async function look() {
-    conflicts = (await api.ask("conflicts", { exact: true })).rows;
+    conflicts = await loadConflicts();
     const shown = (conflicts ?? []).slice(0, SHOWN).map(({ path }) => (path.endsWith(".set") ? [path, paths.parent(path) ?? path] : [path]));
     described.follow(shown.flat().map(paths.pattern));
-    window.dispatchEvent(new CustomEvent("conflicts", { detail: conflicts?.length }));
     changed();
   }
 
@@ -46,29 +49,38 @@ export default function inbox(kv) {
    * @param {Conflict} conflict
    * @param {{value?: any, deleted?: boolean}} version
    */
-  async function decide({ path, dots }, version) {
-    if (await parts.attempt(() => (version.deleted ? api.remove(path, dots) : api.set(path, version.value, dots)))) parts.say(t("Resolved {name}.", { name: called(path) }));
-    await parts.attempt(look);
+  async function decide(conflict, version) {
+    const { path, dots } = conflict;
+    const write = version.deleted ? changes.deletion(conflict) : { path, value: version.value, expect: dots };
+    try {
+      await changes.write([write], t("Resolved {name}.", { name: called(path) }));
+    } finally {
+      await look().catch(() => {}); // the next poll tries again
+    }
   }
 
   /** @param {Conflict} conflict */
-  async function replace(conflict) {
-    const field = html`<div class="field"><label for="other">${t("Value")}</label><input id="other" class="mono" /><span class="hint">${t("JSON, or plain text. It replaces all versions.")}</span></div>`;
-    if ((await parts.confirm(called(conflict.path), field, t("Write"))) && parts.entered("other")) await decide(conflict, { value: values.typed(parts.entered("other")) });
+  function replace(conflict) {
+    const path = pointOf(conflict.path);
+    const unit = unitOf(values.about(path));
+    const fields = html`<div class="field"><label for="other">${t("Value")}${unit ? ` (${unit})` : ""}</label><input id="other" /><span class="hint">${t("It replaces all versions.")}</span></div>`;
+    async function save() {
+      if (!parts.entered("other")) throw new changes.Refusal(values.explained("the field is empty"));
+      await decide(conflict, { value: await changes.understand(parts.entered("other"), { path, isExact: true }) });
+    }
+    return changes.form({ title: called(conflict.path), fields, yes: t("Write"), save });
   }
 
   /** @param {import("../live.js").Row} error */
-  async function acknowledge(error) {
-    const yes = await parts.confirm(
-      t("Acknowledge this error?"),
-      html`<p>${values.headline(error)}</p><div class="field"><label for="comment">${t("Comment")}</label><input id="comment" placeholder=${t("new cable is ordered")} /></div>`,
-      t("Acknowledge"),
-    );
-    const comment = parts.entered("comment");
-    if (!yes) return;
-    const path = error.path.replace("@.errors", "@.acknowledged");
-    const value = { opened: error.value.opened, comment, author: kv.session.user ?? "web", at: { $time: new Date(live.now()).toISOString() } };
-    await parts.attempt(() => api.set(path, value, live.get(path)?.dots ?? []));
+  function acknowledge(error) {
+    const headline = values.headline(error);
+    const fields = html`<p>${headline}</p><div class="field"><label for="comment">${t("Comment")}</label><input id="comment" placeholder=${t("new cable is ordered")} /></div>`;
+    function save() {
+      const path = error.path.replace("@.errors", "@.acknowledged");
+      const value = { opened: error.value.opened, comment: parts.entered("comment"), author: kv.session.user ?? "web", at: { $time: new Date(live.now()).toISOString() } };
+      return changes.write([{ path, value, expect: live.get(path)?.dots ?? [] }], t("Acknowledged: {error}", { error: headline }), { toast: t("Saved.") });
+    }
+    return changes.form({ title: t("Acknowledge this error?"), fields, yes: t("Acknowledge"), save });
   }
 
   // -- drawing ---------------------------------------------------------------------------------------------------
@@ -87,7 +99,7 @@ export default function inbox(kv) {
             <span class="value">${one.cut ? html`<span class="quiet">${t("too large to show")}</span>` : one.deleted ? html`<span class="quiet">${t("deleted")}</span>` : text(one)}</span>
             <span class="quiet small">${t("{author} at {node}", { author: who(one.author), node: one.node })}, ${values.when(one.time)}</span>
             ${at === 0 ? html`<span><span class="tag">${t("shown until you decide")}</span></span>` : nothing}
-            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? t("deleted") : text(one)}" @click=${() => decide(conflict, one)}>${t("Keep this")}</button>`}
+            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? t("deleted") : text(one)}" @click=${() => changes.perform(conflict.path, () => decide(conflict, one))}>${t("Keep this")}</button>`}
           </li>`,
         )}
       </ul>
@@ -130,6 +142,7 @@ export default function inbox(kv) {
     close() {
       stop();
       described.follow([]);
+      concerns.close();
     },
     draw() {
       const errors = values.openErrors();
@@ -138,9 +151,9 @@ export default function inbox(kv) {
       return html`<div class="stack">
         <div class="page-head"><h1>${t("Inbox")}</h1></div>
         ${drawQuestions()}
-        ${live.isCurrent && conflicts?.length === 0 && !waiting.length && !openQuestions().length
+        ${concerns.draw(live.isCurrent && conflicts?.length === 0 && !waiting.length && !openQuestions().length
           ? html`<section class="card">${parts.empty("good", t("All is well"), html`<p>${t("No conflicts and no new errors.")}</p>`)}</section>`
-          : nothing}
+          : nothing)}
         ${conflicts?.slice(0, SHOWN).map(drawConflict)} ${more(conflicts ?? [])}
         ${errors.length
           ? html`<section class="card">

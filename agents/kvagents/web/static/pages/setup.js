@@ -22,7 +22,7 @@ const LOCAL = /^https?:\/\/(localhost|127\.|\[::1\])/;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function setup(kv) {
-  const { api, live, changed, html, svg, nothing, parts, values, t } = kv;
+  const { api, changes, live, changed, html, svg, nothing, parts, values, t } = kv;
   /** @type {House | null} */
   let house = null;
   /** @type {import("../live.js").Watch | null} */
@@ -50,18 +50,20 @@ export default function setup(kv) {
 
   /** @param {any} found */
   async function adopt(found) {
-    const given = await askPlace(t("Adopt {name}", { name: found.name }), { name: found.name, room: found.area, model: found.model }, t("Adopt"));
-    if (!given) return;
-    const earlier = await entryAt(found.adopt.path);
-    const removed = earlier?.value?.enabled === false ? earlier : undefined;
-    // A device that comes back gets its former path, at which its rules wait.
-    const dest = values.plain(removed?.value.dest) ?? (await parts.attempt(() => pathFor({ name: found.name, dest: found.adopt.value.dest }, given)));
-    if (!dest) return;
-    const place = `@.about.${dest}`;
-    const about = { ...(await entryAt(place))?.value, ...given };
-    const writes = [{ path: found.adopt.path, value: { ...found.adopt.value, dest }, expect: removed?.dots ?? [] }, { path: place, value: about }];
-    if (!(await parts.attempt(() => api.batch(writes)))) return;
-    const name = about.name ?? found.name;
+    let [name, dest] = ["", ""];
+    async function save(/** @type {{name?: string, area?: string}} */ given) {
+      const earlier = await entryAt(found.adopt.path);
+      const removed = earlier?.value?.enabled === false ? earlier : undefined;
+      // A device that comes back gets its former path, at which its rules wait.
+      dest = values.plain(earlier?.value?.dest) ?? (await pathFor({ name: found.name, dest: found.adopt.value.dest }, given));
+      name = given.name ?? found.name;
+      const place = `@.about.${dest}`;
+      const about = { ...(await entryAt(place))?.value, ...given };
+      const writes = [{ path: found.adopt.path, value: { ...found.adopt.value, dest }, expect: removed?.dots ?? [] }, { path: place, value: about }];
+      await changes.write(writes, "", { isForGood: true });
+    }
+    const device = { name: found.name, room: found.area, model: found.model };
+    if (!(await askPlace(t("Adopt {name}", found), device, { yes: t("Adopt"), save }))) return;
     if (await appears(found.adopt.path, dest)) parts.say(t("Adopted {name}.", { name }));
     else parts.say(t("{name} takes no commands yet. Check that it is on, and that its agent runs.", { name }));
   }
@@ -141,12 +143,18 @@ export default function setup(kv) {
     const role = roleFields(roomNames);
     const fields = html`${user ? nothing : html`<div class="field"><label for="person">${t("Name")}</label><input id="person" autocapitalize="words" /></div>${role.element}`}
       ${isLocal ? html`<div class="field"><label for="address">${t("Address of this page, as the phone reaches it")}</label><input id="address" .value=${url} /></div>` : nothing}`;
-    if ((!user || isLocal) && !(await parts.confirm(title, fields, t("Show QR code")))) return;
-    const name = user ?? parts.entered("person").normalize().replace(/\s+/g, " ");
-    if (!user && users?.some((one) => one.user.toLowerCase() === name.toLowerCase())) return parts.say(t("{name} is in the list already. Choose Invite there.", { name }));
-    const body = { user: name, url: parts.entered("address") || url, ...(user ? {} : role.chosen()) };
-    const made = await parts.attempt(() => api.ask("invitations", { method: "POST", body }));
-    if (!made) return;
+    /** @type {any} */
+    let made;
+    const listed = users ?? [];
+    async function save() {
+      const name = user ?? parts.entered("person").normalize().replace(/\s+/g, " ");
+      if (!name) throw new changes.Refusal(t("Give it a name."));
+      if (!user && listed.some((one) => one.user.toLowerCase() === name.toLowerCase())) throw new changes.Refusal(t("{name} is in the list already. Choose Invite there.", { name }));
+      const body = { user: name, url: parts.entered("address") || url, ...(user ? {} : role.chosen()) };
+      made = await api.ask("invitations", { method: "POST", body });
+    }
+    const asksNothing = user && !isLocal;
+    if (!(await (asksNothing ? changes.perform(title, save) : changes.form({ title, fields, yes: t("Show QR code"), save })))) return;
     void look();
     const rows = /** @type {string[]} */ (made.rows);
     const modules = rows.flatMap((row, y) => [...row].map((bit, x) => (bit === "1" ? `M${x} ${y}h1v1h-1z` : ""))).join("");
@@ -165,11 +173,7 @@ export default function setup(kv) {
 
   function phoneAccess() {
     if (phones === undefined || !kv.session.user) return nothing;
-    const change = async () => {
-      const answer = await parts.attempt(() => api.ask("phones", { method: phones ? "DELETE" : "PUT" }));
-      if (answer) phones = answer.phones;
-      changed();
-    };
+    const change = () => changes.perform("phones", async () => ({ phones } = await api.ask("phones", { method: phones ? "DELETE" : "PUT" })));
     const text = phones ? t("Phones in your network reach this page at {address}", { address: phones }) : t("Only this computer reaches this page. Phones will need a login, and use HTTPS.");
     return html`<div class="item plain"><p>${text}</p>
       <div class="actions"><button class=${phones ? "" : "main"} @click=${change}>${phones ? t("Close to phones") : t("Open to phones")}</button></div></div>`;
@@ -187,13 +191,13 @@ export default function setup(kv) {
   /** @param {import("../roles.js").Person} person */
   async function remove(person) {
     remains = await revoke(person);
-    await look();
+    await parts.attempt(look);
   }
 
   /** @param {import("../roles.js").Person} person */
   async function edit(person) {
     remains = await changeRole(person, roomNames);
-    await look();
+    await parts.attempt(look);
   }
 
   function people() {

@@ -123,7 +123,7 @@ export default function tree(kv) {
     const state = branch.row.conflict ? "conflict" : values.judge(branch.path);
     return {
       value: `${values.withUnit(branch.row, what)}${state === "fresh" ? "" : ` (${t(state)})`}`,
-      age: values.age(branch.row.time),
+      age: values.age(branch.row.happened ?? branch.row.time),
       from: what.source?.agent ?? branch.row.author ?? "",
       state,
     };
@@ -163,16 +163,16 @@ export default function tree(kv) {
     changed();
   }
 
-  async function add() {
-    const done = await parts.confirm(
-      t("New value"),
-      html`<div class="field"><label for="new-path">${t("Path")}</label><input id="new-path" class="mono" placeholder="home.attic.note" .value=${branches.top === ":" ? "" : `${branches.top}.`} /></div>
-        <div class="field"><label for="new-value">${t("Value")}</label><input id="new-value" class="mono" placeholder="21.5" /><span class="hint">${t("JSON, or plain text.")}</span></div>`,
-      t("Write"),
-    );
-    const [path, value] = ["new-path", "new-value"].map(parts.entered);
-    if (!done || !path) return;
-    if (await parts.attempt(() => api.set(path, values.typed(value), []))) parts.say(t("Saved {path}.", { path }));
+  function add() {
+    const fields = html`<div class="field"><label for="new-path">${t("Path")}</label><input id="new-path" class="mono" autocapitalize="none" placeholder="home.attic.note" .value=${branches.top === ":" ? "" : `${branches.top}.`} /></div>
+      <div class="field"><label for="new-value">${t("Value")}</label><input id="new-value" class="mono" autocapitalize="none" placeholder=${values.editable(21.5)} /><span class="hint">${t("JSON, or plain text.")}</span></div>`;
+    async function save() {
+      const path = parts.entered("new-path");
+      if (!path) throw new kv.changes.Refusal(t("Give it a name."));
+      const value = await kv.changes.understand(parts.entered("new-value"), { path, isExact: true });
+      await kv.changes.write([{ path, value, expect: [] }], t("Saved {path}.", { path }), { ifTaken: t("{name} exists already.", { name: path }) });
+    }
+    return kv.changes.form({ title: t("New value"), fields, yes: t("Write"), save });
   }
 
   const listing = {

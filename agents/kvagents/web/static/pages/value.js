@@ -2,15 +2,15 @@
 
 import { House, deviceOf, partOf } from "../devices.js";
 import { largeControl, levelsOf } from "../dial.js";
-import { deletion, edit as editHouse } from "../edits.js";
+import { deletion, edit as editHouse, restore } from "../edits.js";
 import { isHelper, removeHelper, tieRemote } from "../helpers.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { mayMakeRules } from "../session.js";
-import { isActive, isDoor, isMovable, lacksThermometer, roomTemperature, sirenWords, stateWords, timeLeft } from "../states.js";
+import { isActive, isDoor, isMovable, lacksThermometer, qualityAge, roomTemperature, sirenWords, stateWords, timeLeft } from "../states.js";
 import { Story, holder } from "../story.js";
 import { movesOf } from "../tiles.js";
-import { toShown, toStored, unitOf } from "../units.js";
+import { ValueEditor } from "../value_editor.js";
 import { nextOf } from "../week.js";
 import { WeekCard } from "../week_card.js";
 
@@ -28,7 +28,7 @@ const MOST_PARTS = 200;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function value(kv) {
-  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
+  const { api, changes, live, changed, html, nothing, paths, values, parts, t } = kv;
   let path = "";
   /** @type {import("../live.js").Watch | null} */
   let watch = null;
@@ -51,14 +51,10 @@ export default function value(kv) {
   let house = null;
   let story = new Story();
   let week = new WeekCard();
-  let wrong = "";
-  let isEditing = false;
-  let text = "";
+  let editor = new ValueEditor("");
   let dots = "";
   let loadedAt = -Infinity;
   let limit = VERSIONS;
-  /** @type {string[]} The dots when editing began. */
-  let edited = [];
 
   /** @param {string} rest */
   function open(rest) {
@@ -70,7 +66,8 @@ export default function value(kv) {
     outcome = { key: "" };
     if (hasSeries) span = DEFAULT_SPAN;
     hasSeries = false;
-    isEditing = false;
+    editor = new ValueEditor(path);
+    void editor.resume();
     dots = "";
     loadedAt = -Infinity;
     limit = VERSIONS;
@@ -81,6 +78,7 @@ export default function value(kv) {
   function close() {
     for (const one of [watch, owner, related?.watch, next?.watch]) if (one) live.drop(one);
     house?.close();
+    editor.close();
     watch = owner = uses = related = next = house = null;
   }
 
@@ -238,24 +236,10 @@ export default function value(kv) {
 
   // -- editing ---------------------------------------------------------------------------------------------------
 
-  async function save() {
-    const what = values.about(path);
-    const [kind, unit] = [what.kind, unitOf(what)];
-    const isNumber = kind ? kind.type === "number" : typeof live.get(path)?.value === "number";
-    const typed = values.typed(text);
-    const isBareText = typed === text;
-    const number = isNumber && isBareText ? kv.numberOf(unit ? text.trim().replace(unit, "") : text) : undefined;
-    wrong = isNumber && isBareText && number === undefined ? t("This is not a number. To store a text, put it in double quotes.") : "";
-    const given = number ?? typed;
-    const stored = what.shown && Number.isFinite(Number(given?.rawJSON ?? given)) ? toStored(Number(given?.rawJSON ?? given), what) : given;
-    if (!wrong && (await parts.attempt(() => api.set(path, stored, edited)))) isEditing = false;
-    changed();
-  }
-
   /** @param {Version} version */
-  async function undo(version) {
-    const done = await parts.attempt(() => api.ask(`undo/${api.place(path)}`, { method: "POST", body: { to: version.dot } }));
-    if (done) parts.say(t("Restored."));
+  function undo(version) {
+    const step = { path, expect: live.get(path)?.dots ?? [], to: version.deleted ? undefined : version.dot };
+    return changes.perform(path, () => restore(step, t("Changed {name}.", values.about(path)), t("Restored.")));
   }
 
   async function remove() {
@@ -278,10 +262,8 @@ export default function value(kv) {
   async function keep() {
     const name = path.replace(/[.:]+/g, "_");
     const entry = { pattern: paths.pattern(path), ...KEEP };
-    if (await parts.attempt(() => api.set(`@.history.${paths.escape(name)}`, entry, []))) {
-      parts.say(t("Up to {versions} versions are now kept, for {days} days.", KEEP));
-      void load();
-    }
+    const write = { path: `@.history.${paths.escape(name)}`, value: entry, expect: [] };
+    if (await editHouse([write], t("Up to {versions} versions are now kept, for {days} days.", KEEP))) void load();
   }
 
   // -- drawing ---------------------------------------------------------------------------------------------------
@@ -313,7 +295,7 @@ export default function value(kv) {
         ${isOfDoor || what.isSiren ? html`<span class="big words">${isOfDoor ? values.title([stateWords(device)[0] ?? "–"].map(paths.escape)) : sirenWords(row)}</span>` : parts.big(row, what)}
         ${next ? html`<p class="next">${parts.icon("logbook")}${next}</p>` : nothing}
         <p class="quiet">
-          <span class="dot ${state}"></span> ${t(QUALITIES[state])}${row?.time ? `, ${values.ago(row.time)}` : nothing}
+          <span class="dot ${state}"></span> ${t(QUALITIES[state])}${qualityAge(path)}
           ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
         </p>
         ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reason}</p>`) : nothing}
@@ -321,21 +303,6 @@ export default function value(kv) {
       </div>
       ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part, roomTemperature(device, house?.devices ?? []).text)) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what, story.held)}
-    </section>`;
-  }
-
-  function editor() {
-    if (!isEditing) return nothing;
-    return html`<section class="card">
-      <form @submit=${(/** @type {Event} */ event) => (event.preventDefault(), void save())}>
-        <div class="field">
-          <label for="edit">${t("Value")}</label>
-          <textarea id="edit" class="mono" rows=${Math.min(14, text.split("\n").length + 1)} .value=${text} @input=${(/** @type {any} */ event) => (text = event.target.value)}></textarea>
-          <span class="hint">${t("JSON, or plain text. It is saved only if nobody else has changed it in the meantime.")}</span>
-          ${wrong ? html`<span class="wrong" role="alert">${wrong}</span>` : nothing}
-        </div>
-        <div class="actions"><button class="main">${t("Save")}</button><button type="button" @click=${() => ((isEditing = false), changed())}>${t("Cancel")}</button></div>
-      </form>
     </section>`;
   }
 
@@ -406,16 +373,6 @@ export default function value(kv) {
     </section>`;
   }
 
-  async function edit() {
-    const entry = live.get(path) ? await parts.attempt(() => api.read(path)) : { value: "", dots: [] };
-    if (!entry) return;
-    const [what, present] = [values.about(path), live.get(path)?.value];
-    const value = what.shown && typeof present === "number" ? toShown(present, what) : entry.value === undefined ? "" : entry.value;
-    text = typeof value === "string" && values.typed(value) === value ? value : JSON.stringify(value, null, 2);
-    [isEditing, edited, wrong] = [true, entry.dots, ""];
-    kv.focusSoon("#edit");
-  }
-
   function missing() {
     if (watch?.problem) return parts.empty("alert", t("This path cannot be shown"), watch.problem.detail);
     if (!kv.may("read", path)) return parts.empty("lock", t("You may not read this path"), nothing);
@@ -443,11 +400,11 @@ export default function value(kv) {
           <div class="title"><h1 id="device-title">${name || t("All values")}</h1><span class="quiet">${place}</span></div>
           ${device?.type === "remote" && device.main.source && mayMakeRules() ? html`<button class="main" @click=${() => tieRemote(device)}>${parts.icon("bulb")}${t("Control a lamp")}</button>` : nothing}
           ${device && mayPlace(device) ? html`<button class="brief" aria-label=${t("Name and room")} @click=${() => placeDevice(device)}>${parts.icon("setup")}<span>${t("Name and room")}</span></button>` : nothing}
-          ${what.writes !== path || what.isGroup || !watch?.isComplete ? nothing : html`<button class="brief" aria-label=${editLabel} @click=${edit}>${parts.icon("edit")}<span>${editLabel}</span></button>`}
+          ${what.writes !== path || what.isGroup || !watch?.isComplete ? nothing : html`<button class="brief" aria-label=${editLabel} @click=${() => editor.open()}>${parts.icon("edit")}<span>${editLabel}</span></button>`}
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
         ${row || what.source || what.kind ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
-        ${editor()} ${otherParts(device, true)} ${week.draw(path, device)} ${what.isGroup ? nothing : html`${story.why(path, what)} ${past()} ${story.logbook(path, what, device)}`} ${usedBy(device)} ${otherParts(device, false)}
+        ${editor.draw()} ${otherParts(device, true)} ${week.draw(path, device)} ${what.isGroup ? nothing : html`${story.why(path, what)} ${past()} ${story.logbook(path, what, device)}`} ${usedBy(device)} ${otherParts(device, false)}
         ${device && adopterOf(device)
           ? html`<div class="actions"><button @click=${() => replaceDevice(device)}>${t("Replace")}</button><button class="danger" @click=${() => removeDevice(device)}>${t("Remove")}</button></div>`
           : nothing}
