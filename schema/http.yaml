@@ -117,6 +117,40 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/EditResult"}}}
         "202": {$ref: "#/components/responses/Unconfirmed"}
         default: {$ref: "#/components/responses/Problem"}
+  /typed:
+    post:
+      operationId: readTyped
+      summary: Say what a typed text means, without writing it
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [text]
+              properties:
+                text: {type: string}
+                locale: {type: string, default: en}
+                path: {type: string, description: "The value that the text is for. It gives the type, the unit and the limits."}
+                type: {enum: [any, number, boolean, text, json]}
+                unit: {type: string, description: "Without a path, the unit of the answer."}
+                min: {type: number}
+                max: {type: number}
+                shown: {type: string, description: The unit of a number that is typed without one.}
+                states: {type: array, items: {type: string}, description: The words for false and true.}
+                difference: {type: boolean, description: The number is a difference.}
+                threshold: {type: boolean, description: "The number is compared with the value, so its limits do not apply."}
+      responses:
+        "200":
+          description: The value, or the choices if the text is ambiguous.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  value: {}
+                  choices: {type: array, items: {type: object, required: [text, number], properties: {text: {type: string}, number: {type: number}}}}
+        default: {$ref: "#/components/responses/Problem"}
   /points/{path}:
     get:
       operationId: getPoint
@@ -308,6 +342,39 @@ paths:
         "200":
           description: The lines that the user may read.
           content: {application/json: {schema: {$ref: "#/components/schemas/Logbook"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /energy:
+    get:
+      operationId: getEnergy
+      summary: Read the energy bill of a period
+      parameters:
+        - {name: period, in: query, description: "Such as 2026-12-24, 2026-W52, 2026-12, 2026 or 2026-01-15..2026-02-14.", schema: {type: string, default: month}}
+        - {name: zone, in: query, description: "The time zone of the calendar. The default is the house's.", schema: {type: string}}
+        - {name: by, in: query, description: The length of a row. The default depends on the period., schema: {enum: [hour, day, week, month, year]}}
+        - {name: site, in: query, description: "The dest of an energy manager, if there are several.", schema: {type: string}}
+      responses:
+        "200":
+          description: The meters that the user may read.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Bill"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /csv:
+    post:
+      operationId: writeCsv
+      summary: Write a table as CSV for a spreadsheet
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [rows]
+              properties:
+                rows: {type: array, items: {type: array}, description: 'A cell is a text, a number, null, {"day": "2026-12-24"} or {"time": "2026-12-24 18:00:00"}.'}
+                decimal_mark: {enum: [".", ","]}
+      responses:
+        "200":
+          description: UTF-8 with a byte-order mark, and with semicolons if the decimal mark is a comma. No text becomes a formula.
+          content: {text/csv: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Problem"}
   /conflicts:
     get:
@@ -803,6 +870,41 @@ components:
         rule: {type: object, description: "The name of the rule behind the value, and that run."}
         agent: {type: object, description: "The name of the controller behind the value, and its reasons."}
       additionalProperties: true
+    Bill:
+      type: object
+      required: [by, currency, total, rows, meters, tariffs, price_paths, site, sites, problems]
+      properties:
+        by: {enum: [hour, day, week, month, year]}
+        currency: {type: string}
+        total: {$ref: "#/components/schemas/BillRow"}
+        rows: {type: array, items: {$ref: "#/components/schemas/BillRow"}}
+        meters: {type: array, items: {type: object}, description: "Each with path, name, room and role."}
+        tariffs: {type: array, items: {type: object}, description: As in web.energy.}
+        price_paths: {type: array, items: {type: string}}
+        site: {type: [string, "null"]}
+        sites: {type: array, items: {type: string}}
+        problems: {type: array, items: {type: string}}
+    BillRow:
+      type: object
+      required: [period, start, end, flows, consumers, fee, balance, self_sufficiency]
+      properties:
+        period: {type: string}
+        start: {type: string}
+        end: {type: string}
+        flows: {type: object, additionalProperties: {$ref: "#/components/schemas/Amount"}, description: "As far as measured: import, feed_in, production, charge, discharge, consumption, metered and unexplained."}
+        consumers: {type: object, additionalProperties: {$ref: "#/components/schemas/Amount"}, description: By the path of their meter.}
+        fee: {type: number}
+        balance: {type: [number, "null"], description: "The cost of import and the fee, less the earnings of feed-in."}
+        self_sufficiency: {type: [number, "null"]}
+    Amount:
+      type: object
+      required: [kwh, money, unpriced_kwh, missing_s, is_booked]
+      properties:
+        kwh: {type: [number, "null"]}
+        money: {type: [number, "null"]}
+        unpriced_kwh: {type: number, description: The part that money leaves out.}
+        missing_s: {type: integer, description: The seconds without a record.}
+        is_booked: {type: boolean, description: True if it comes from an energy manager's accounts.}
     Logbook:
       type: object
       required: [rows, more]
