@@ -117,7 +117,7 @@ export class ValueEditor {
     const unit = unitOf(what);
     const isDescribed =
       !!(what.kind || unit || what.options.length) || (what.min ?? what.max ?? what.step) !== undefined;
-    return html`<section class="card ${this.#isEdited ? "unsaved kept" : ""}">
+    return html`<section class="card ${this.#isEdited ? "unsaved" : ""} kept">
       <form @submit=${(/** @type {Event} */ event) => this.#save(event)}>
         <div class="field">
           <label for="edit">${t("Value")}${unit ? ` (${unit})` : ""}</label>
