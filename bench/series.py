@@ -24,9 +24,8 @@ import anyio
 
 from bench.flash import written_by
 from kvagents.framework.past import Past
-from kvagents.framework.past.track import DAY, HOUR, SECOND, Track, edges_of, summarized
+from kvagents.framework.past.track import DAY, HOUR, SECOND, Track, edges_of, gathered, summarized
 from kvagents.series import edits
-from kvagents.series.answers import gathered
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.meaning import About
 from kvagents.series.store import MOST_OPEN, Store

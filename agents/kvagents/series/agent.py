@@ -188,6 +188,7 @@ class Series(AgentKind[Target]):
             ):
                 stack.enter_context(link.answering(call.__name__, call))
             async with anyio.create_task_group() as tasks:
+                tasks.start_soon(file.keep_pages)
                 if spec.is_complete:
                     tasks.start_soon(self._tidy, spec, file, recorder, link)
                 await peers.run(link.kv, "/".join(map(str, link.agent)), recorder, self._timing.peers_s)

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from itertools import pairwise
 from typing import Annotated, Any, Final, Protocol, TypeVar
 from zoneinfo import ZoneInfo
 
@@ -14,8 +12,9 @@ import msgspec
 from kvagents.framework import Failed, Question
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import MOST_HOURS, MOST_PATHS
+from kvagents.framework.past.flows import Flows
 from kvagents.framework.past.points import MOST, points_of, points_of_spans
-from kvagents.framework.past.track import HOUR, By, Span, Track, between, edges_of, joined, with_held
+from kvagents.framework.past.track import HOUR, By, Span, Track, between, edges_of, with_held
 from kvagents.series.meaning import About
 from kvagents.series.tables import NEVER
 from kvnode.core.path import Path, PathError, Pattern
@@ -33,8 +32,11 @@ class Archive(Protocol):
     async def read(self, path: Path, start: int, end: int, most: int | None = None) -> Track:
         """Return the points of a period."""
 
-    async def hours(self, path: Path, start: int, end: int) -> list[Span]:
-        """Return the hourly statistics of a period."""
+    async def spans(self, path: Path, edges: Sequence[int]) -> list[Span]:
+        """Return the statistics between `edges`. An hour belongs to the interval in which it begins."""
+
+    async def flows(self, paths: Sequence[Path], page: int) -> dict[Path, Flows]:
+        """Return one page of those series of which anything is known there."""
 
     async def is_coarse(self, path: Path, start: int, end: int) -> bool:
         """Return True if a plot must use hourly statistics instead of points."""
@@ -48,6 +50,7 @@ class _Query(msgspec.Struct):
     by: By = "hour"
     held: bool = False
     zone: str | None = None
+    clips: bool = False
 
     def __post_init__(self) -> None:
         if not all(isinstance(path, Path) for path in self.paths):
@@ -78,7 +81,7 @@ class Answers:
             if start < end and await self._archive.is_coarse(path, start, end):
                 first = edges_of(start, start, "hour")[0]
                 edges = [*range(first, end, -((first - end) // (HOUR * query.most)) * HOUR), end]
-                spans = gathered(await self._archive.hours(path, start, end), edges, about.kind)
+                spans = await self._archive.spans(path, edges)
                 points = points_of_spans([spans[0]._replace(start=start), *spans[1:]], *meaning)
             else:
                 track = await self._archive.read(path, start, end)
@@ -86,13 +89,13 @@ class Answers:
             yield {"path": path, **wire.from_points(points)}
 
     async def spans(self, question: Question) -> AsyncIterator[Any]:
-        """Yield each path's statistics by hour, day or month."""
+        """Yield each path's statistics by hour, day, week, month or year."""
         query, known = await self._query(question)
         if query.end - query.start > MOST_HOURS * HOUR * (1 if query.by == "hour" else 24):
             raise Failed("limit", "the period is too long")
-        edges = edges_of(query.start, query.end, query.by, _zone_of(query))
+        edges = edges_of(query.start, query.end, query.by, _zone_of(query), clips=query.clips)
         for path, about in known.items():
-            spans = gathered(await self._archive.hours(path, edges[0], edges[-1]), edges, about.kind)
+            spans = await self._archive.spans(path, edges)
             yield {"path": path, "spans": wire.from_spans(spans), "unit": about.unit, "record": about.record}
 
     async def tracks(self, question: Question) -> AsyncIterator[Any]:
@@ -133,13 +136,3 @@ def _zone_of(query: _Query) -> ZoneInfo | None:
         return None if query.zone is None or query.by == "hour" else ZoneInfo(query.zone)
     except (ValueError, KeyError, OSError):
         raise Failed("bad_request", f"the time zone {query.zone!r} is not known here") from None
-
-
-def gathered(hours: Sequence[Span], edges: Sequence[int], kind: str | None = None) -> list[Span]:
-    """Combine hourly statistics into the intervals between `edges`."""
-    starts = [hour.start for hour in hours]
-    found = []
-    for start, end in pairwise(edges):
-        group = hours[bisect_left(starts, start) : bisect_left(starts, end)]
-        found.append(joined(group, start, group[-1].end if group else end, kind))
-    return found

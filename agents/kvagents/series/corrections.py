@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import sqlite3
-from bisect import bisect_right
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
 
-from kvagents.framework.past.track import Span
 from kvnode.model.units import conversion
 
 TABLE: Final = """CREATE TABLE IF NOT EXISTS corrections
@@ -26,10 +25,11 @@ class Correction(msgspec.Struct, frozen=True):
 
 
 class Corrections:
-    """The table of corrections."""
+    """The table of corrections. `on_change` is called before one is stored."""
 
-    def __init__(self, db: sqlite3.Connection) -> None:
+    def __init__(self, db: sqlite3.Connection, on_change: Callable[[Correction], None]) -> None:
         self._db: Final = db
+        self._on_change: Final = on_change
 
     def read(self, path: str | None = None) -> list[Correction]:
         """Return the corrections of one path, or all."""
@@ -40,13 +40,14 @@ class Corrections:
         """Store a correction, unless there is a later one."""
         later = "SELECT 1 FROM corrections WHERE path = ? AND start = ? AND made >= ?"
         if not self._db.execute(later, (new.path, new.start, new.made)).fetchone():
+            self._on_change(new)
             self._db.execute("REPLACE INTO corrections VALUES (?, ?, ?, ?, ?)", msgspec.structs.astuple(new))
 
-    def applied(self, path: str, unit: str | None, hours: list[Span]) -> list[Span]:
-        """Correct consecutive hours. An hour whose data was deleted stays empty."""
-        for one in self.read(path):
-            at = bisect_right(hours, one.start, key=lambda hour: hour.start) - 1
-            if one.gain is not None and at >= 0 and one.start < hours[at].end and hours[at].mean is not None:
-                convert = conversion(one.unit, unit)
-                hours[at] = hours[at]._replace(gain=convert(one.gain) - convert(0) if convert else one.gain)
-        return hours
+    def gains(self, path: str, unit: str | None, start: int, end: int) -> dict[int, float]:
+        """Return the gains that are set in a period, in `unit`, by their times."""
+        query = "SELECT start, gain, unit FROM corrections WHERE path = ? AND start >= ? AND start < ? AND gain NOTNULL"
+        gains = {}
+        for time, gain, given_unit in self._db.execute(query, (path, start, end)):
+            convert = conversion(given_unit, unit)
+            gains[time] = convert(gain) - convert(0) if convert else gain
+        return gains

@@ -22,8 +22,9 @@ from kvagents.framework.past.track import (
     number,
     with_held,
 )
+from kvagents.series import metering
 from kvagents.series.corrections import Correction
-from kvagents.series.meaning import converted_hour, converted_track
+from kvagents.series.meaning import converted_hour, converted_quarter, converted_track
 from kvagents.series.store import Series, Store
 from kvagents.series.tables import NEVER
 from kvnode.core.path import Path
@@ -76,23 +77,33 @@ def unknown_hour(start: int) -> Span:
     return Span(start, start + HOUR, low=None, mean=None, high=None, last=None, gain=0.0, covered=0)
 
 
-def insert(store: Store, path: Path, unit: str | None, track: Track, hours: Sequence[Span] = ()) -> tuple[int, int]:
+def insert(
+    store: Store,
+    path: Path,
+    unit: str | None,
+    track: Track,
+    hours: Sequence[Span] = (),
+    quarters: metering.ByHour | None = None,
+) -> tuple[int, int]:
     """Import points and hours into a named series; returns how many of each are new."""
-    series = store.series[path]
+    series, quarters = store.series[path], quarters or {}
     if (convert := conversion(unit, series.about.unit)) is not None:
         track, hours = converted_track(track, convert), [converted_hour(hour, convert) for hour in hours]
+        quarters = {start: [converted_quarter(one, convert) for one in four] for start, four in quarters.items()}
     elif unit and series.about.unit not in (None, unit):
         raise Failed("bad_value", f"{path} is recorded in {series.about.unit}, and {unit} cannot be converted to that")
     store.compress()
     with store.transaction():
-        new_hours = add_hours(store, series, hours)
+        new_hours = add_hours(store, series, hours, quarters)
         new_points = store.put(series, track)
         refresh(store, series)
     return new_points, new_hours
 
 
-def add_hours(store: Store, series: Series, hours: Sequence[Span]) -> int:
+def add_hours(store: Store, series: Series, hours: Sequence[Span], quarters: metering.ByHour) -> int:
     """Add hours whose points are gone, where the series has none. Call it in a transaction."""
+    new = [hour for hour in hours if hour.start in quarters and store.hourly.first(series.id, hour.start) != hour.start]
+    metering.adopt(store, series, {hour.start: quarters[hour.start] for hour in new})
     added = store.hourly.add(series.id, hours, frozen=True) if hours else 0
     if added:
         store.touch(series, [hour.start for hour in hours])
@@ -137,6 +148,7 @@ def delete(store: Store, deletion: Deletion, *, dry: bool = False) -> dict[str, 
                 store.blocks.replace(series.id, 0, deletion.end, EMPTY)
                 end = NEVER if series.last < deletion.end else deletion.end - HOUR
                 store.hourly.remove(series.id, 0, end, frozen_too=True)
+                store.pages.drop(series.id, end)
             if deletion.is_total:
                 for one in store.corrections.read(deletion.path):
                     if deletion.start <= one.start < deletion.end:
@@ -163,7 +175,8 @@ def rename(store: Store, deletion: Deletion, to: Path) -> None:
     old = store.series[Path.parse(deletion.path)]
     if to not in store.series:
         store.name([(to, old.about)])
-    insert(store, to, old.about.unit, EMPTY, store.hourly.frozen(old.id))
+    frozen = store.hourly.frozen(old.id)
+    insert(store, to, old.about.unit, EMPTY, frozen, metering.quarters_in(store, old, frozen))
     new = store.series[to]
     end_of_old = _end_of(store, old)
     resumed = _resumed(store, new, end_of_old)
@@ -216,11 +229,13 @@ def expire(store: Store, series: Series, before: int) -> None:
     cutoff = edges_of(before - before % DAY, before, "hour")[0]
     if store.blocks.size(series.id, 0, cutoff)[0] <= 2:
         return
+    metering.preserve(store, series, cutoff)
     times, values = between(store.blocks.read(series.id, cutoff, cutoff), 0, cutoff)
-    kept = 2 if values[-1] is None else 1  # a counter needs its reading before a gap
+    last = max((at for at, value in enumerate(values) if value is not None), default=len(values) - 1)
+    kept = slice(last, last + 2)  # a counter needs its reading before a gap
     with store.transaction():
         store.hourly.freeze(series.id, cutoff)
-        store.blocks.replace(series.id, 0, cutoff, Track(times[-kept:], values[-kept:]))
+        store.blocks.replace(series.id, 0, cutoff, Track(times[kept], values[kept]))
         series.floor = max(series.floor, cutoff)
         store.save(series)
 
@@ -243,6 +258,7 @@ def shrink(store: Store, max_bytes: int, now: int) -> int | None:
         with store.transaction():
             for id in store.by_id:
                 store.hourly.remove(id, 0, oldest + 7 * DAY, frozen_too=True)
+                store.pages.drop(id, oldest + 7 * DAY)
             store.db.execute("DELETE FROM journal WHERE day < ?", (oldest // DAY + 7,))
     if cutoff is not None:
         store.db.executescript("PRAGMA incremental_vacuum")

@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import datetime
-from functools import partial
 from typing import Annotated, Any, Final
 from zoneinfo import ZoneInfo
 
-import anyio.to_thread
 import msgspec
 
 from kvagents.framework import Failed, Question
 from kvagents.framework.past.client import MOST_PATHS
 from kvagents.framework.past.energy.sums import Meaning, Query, sums_of
-from kvagents.framework.past.flows import PAGE, Flows, flows_of
 from kvagents.framework.past.track import micros
 from kvagents.series.answers import Archive, checked
-from kvagents.series.meaning import About
 from kvnode.core.path import Path
 
 
@@ -53,17 +49,6 @@ class EnergyAnswers:
         paths = [path for path in arguments.paths if path in known]
         meanings = {path: Meaning(about.unit, about.record) for path, about in known.items()}
         now = micros(self._wall())
-        sums = await sums_of(query, paths, meanings, partial(self._pages, known, now), now)
+        sums = await sums_of(query, paths, meanings, self._archive.flows, now)
         for path in paths:
             yield {"path": path, "sums": sums[path].to_bytes() if path in sums else None}
-
-    async def _pages(
-        self, known: Mapping[Path, About], now: int, paths: Sequence[Path], page: int
-    ) -> dict[Path, Flows]:
-        pages = {}
-        for path in paths:
-            track = await self._archive.read(path, page * PAGE, (page + 1) * PAGE + 1)
-            if track.times:
-                compute = partial(flows_of, track, page, now, record=known[path].record, wraps=known[path].wraps)
-                pages[path] = await anyio.to_thread.run_sync(compute)
-        return pages

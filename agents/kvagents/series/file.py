@@ -14,8 +14,9 @@ import anyio
 import anyio.to_thread
 
 from kvagents.framework import Failed
+from kvagents.framework.past.flows import Flows
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, micros
-from kvagents.series import edits
+from kvagents.series import edits, metering
 from kvagents.series.meaning import LINES, About
 from kvagents.series.sampling import TimedValue
 from kvagents.series.store import ALIVE, FILE, Store
@@ -24,7 +25,9 @@ from kvnode.data.clock import until_next
 
 SYNC_S: Final = 10.0
 """Interval between syncs, and so the most data that a power cut can lose."""
-MOST_RAW: Final = 100_000
+SETTLE_S: Final = 900.0
+"""Interval in which the pages for bills catch up with the points."""
+MOST_RAW: Final = 30_000
 """A plot of several days with more points than this is drawn from the hours."""
 
 T = TypeVar("T")
@@ -68,6 +71,15 @@ class File:
             if self._store.written != synced or self._failure is not None:
                 synced = self._store.written
                 await self.use(Store.sync)
+
+    async def keep_pages(self) -> None:
+        """Compute the pages for bills ahead of their readers, until cancelled. Other calls get a turn after each."""
+        while True:
+            for series in await self.use(lambda store: list(store.series.values())):
+                is_behind = series.about.record != LINES
+                while is_behind:
+                    is_behind = await self.use(partial(metering.settle, series=series, now=self.now()))
+            await anyio.sleep(until_next(SETTLE_S))
 
     async def close(self) -> None:
         """Close the store."""
@@ -115,12 +127,16 @@ class File:
         """Return at least the points of a period and the one before it. May stop after `most` points."""
         return await self.use(lambda store: store.read(path, start, end, most))
 
-    async def hours(self, path: Path, start: int, end: int) -> list[Span]:
-        """Return the hourly statistics of a period, starting no earlier than the series."""
+    async def spans(self, path: Path, edges: Sequence[int]) -> list[Span]:
+        """Return the statistics between `edges`."""
+        return await self.use(lambda store: store.spans(path, edges, self.now() + 1_000))
 
-        def read(store: Store) -> list[Span]:
-            since, now = max(start, store.first(store.series[path]) or 0), self.now() + 1_000
-            return store.hours(path, since, min(end, now), now) if since < min(end, now) else []
+    async def flows(self, paths: Sequence[Path], page: int) -> dict[Path, Flows]:
+        """Return one page of those series of which anything is known there."""
+
+        def read(store: Store) -> dict[Path, Flows]:
+            now = self.now()
+            return {path: found for path in paths if (found := metering.flows(store, store.series[path], page, now))}
 
         return await self.use(read)
 
@@ -129,8 +145,9 @@ class File:
 
         def read(store: Store) -> bool:
             id = store.series[path].id
-            is_long = end - start > 3 * DAY and store.blocks.size(id, start, end)[0] > MOST_RAW
-            return is_long or bool(store.hourly.frozen(id, start - HOUR + 1_000, end, most=1))
+            if store.hourly.frozen(id, start - HOUR + 1_000, end, most=1):
+                return True
+            return end - start > 2 * DAY + HOUR and store.blocks.size(id, start, end)[0] > MOST_RAW
 
         return await self.use(read)
 

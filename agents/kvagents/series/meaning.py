@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from kvagents.framework.past.flows import QUARTER, QUARTERS, Flows, Quarter
 from kvagents.framework.past.track import Span, Track
 from kvnode.model.units import Convert
 
@@ -33,3 +34,15 @@ def converted_hour(hour: Span, convert: Convert) -> Span:
     """Convert an hour's statistics to another unit."""
     low, mean, high, last = map(convert, hour[2:6])
     return hour._replace(low=low, mean=mean, high=high, last=last, gain=convert(hour.gain) - convert(0))
+
+
+def converted_quarter(quarter: Quarter, convert: Convert) -> Quarter:
+    """Convert a quarter hour to another unit."""
+    factor = convert(1) - convert(0)
+    return Quarter(quarter.forward * factor, quarter.backward * factor, quarter.covered_s)
+
+
+def converted_flows(page: int, flows: Flows, since: int, convert: Convert) -> Flows:
+    """Convert a page to another unit, from a time on."""
+    quarters = enumerate(flows.quarters(), page * QUARTERS)
+    return Flows.of(converted_quarter(one, convert) if at >= since // QUARTER else one for at, one in quarters)

@@ -17,8 +17,9 @@ import msgspec
 from kvagents.framework import Failed, Question, ask
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import is_answering
+from kvagents.framework.past.flows import Quarter
 from kvagents.framework.past.track import DAY, SECOND, Track, between, merged, with_held
-from kvagents.series import edits
+from kvagents.series import edits, metering
 from kvagents.series.codec import decode, encode
 from kvagents.series.corrections import Correction
 from kvagents.series.file import File
@@ -78,8 +79,9 @@ class Peers:
 
         def read(store: Store) -> tuple[dict[str, Any], Track]:
             series = store.series[path]
-            hours = wire.from_spans(store.hourly.frozen(series.id, start, end))
-            head = {"about": msgspec.json.encode(series.about), "hours": hours, "floor": series.floor}
+            hours = store.hourly.frozen(series.id, start, end)
+            head = {"about": msgspec.json.encode(series.about), "hours": wire.from_spans(hours), "floor": series.floor}
+            head["quarters"] = msgspec.msgpack.encode(metering.quarters_in(store, series, hours))
             return head, with_held(store.read(path, start, end), start, end)
 
         head, (times, values) = await self._file.use(read)
@@ -178,9 +180,10 @@ def _merge(store: Store, path: Path, start: int, end: int, parts: Sequence[Any],
     differs = digest(both) != digest(between(ours, start, end))
     if not differs and not hours:
         return False
+    quarters = msgspec.msgpack.decode(head["quarters"], type=dict[int, list[Quarter]]) if "quarters" in head else {}
     store.compress()
     with store.transaction():
-        added = edits.add_hours(store, series, hours)
+        added = edits.add_hours(store, series, hours, quarters)
         if differs:
             store.rewrite(series, start, end, both)
             edits.refresh(store, series)

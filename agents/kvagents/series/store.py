@@ -8,6 +8,7 @@ log files as done, so a crash at any moment neither loses nor duplicates a point
 series    number, path, meaning, the newest point, and the time before which points have expired
 blocks    the points; see :mod:`.tables`
 hours     statistics, which outlive the points
+pages     energy by the quarter hour, which outlives them too; see :mod:`.metering`
 journal   which days of which series changed, in order, for other instances to catch up
 deletions what users deleted, so that other instances do not bring it back
 ========= ==========================================================================================
@@ -25,7 +26,8 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from itertools import pairwise
+from functools import partial
+from itertools import groupby, pairwise
 from operator import lt
 from pathlib import Path as FilePath
 from statistics import median_low
@@ -39,18 +41,20 @@ from kvagents.framework.past.track import (
     AMOUNT,
     DAY,
     EMPTY,
+    HOUR,
     SECOND,
     Span,
     Track,
     between,
     edges_of,
+    gathered,
     merged,
     number,
     summarized,
 )
-from kvagents.series import corrections
+from kvagents.series import corrections, pages
 from kvagents.series.log import Log, frame
-from kvagents.series.meaning import LINES, About, converted_hour, converted_track
+from kvagents.series.meaning import LINES, About, converted_flows, converted_hour, converted_track
 from kvagents.series.tables import NEVER, Blocks, Hours, by_day, chained, widened
 from kvagents.series.union import observed
 from kvnode.core.path import Path
@@ -59,7 +63,7 @@ from kvnode.data.system.open_files import OpenFiles
 from kvnode.model.units import conversion
 
 FILE: Final = "series.sqlite"
-FORMAT: Final = 1
+FORMAT: Final = 2
 MOST_OPEN: Final = 300_000
 """The log is compressed when it has this many points, or after a day."""
 ALIVE: Final = 60 * SECOND
@@ -70,8 +74,7 @@ CONTEXT: Final = 2 * REACH + 2
 """A point decides the gains of its neighbours, and those depend on their own neighbours."""
 MONTH: Final = 31 * DAY
 
-_SCHEMA: Final = f"""
-BEGIN;
+_FORMAT_1: Final = """
 CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS series (id INTEGER PRIMARY KEY, path TEXT UNIQUE, about TEXT, last INTEGER, value BLOB);
 CREATE TABLE IF NOT EXISTS blocks (id INTEGER PRIMARY KEY, last INTEGER, count INTEGER, data BLOB);
@@ -82,9 +85,9 @@ ALTER TABLE series ADD floor INTEGER DEFAULT 0;
 ALTER TABLE hours ADD frozen INTEGER DEFAULT 0;
 CREATE TABLE journal (number INTEGER PRIMARY KEY AUTOINCREMENT, day INTEGER, series INTEGER, UNIQUE (day, series));
 CREATE TABLE deletions (id TEXT PRIMARY KEY, what BLOB);
-PRAGMA user_version = {FORMAT};
-COMMIT;
 """
+_UPGRADES: Final = (_FORMAT_1, pages.TABLE)
+"""The statements that lead from each format to the next."""
 
 
 @dataclass
@@ -117,6 +120,8 @@ class Store:
         self.by_id: Final[dict[int, Series]] = {}
         self._open: Final[dict[int, tuple[list[int], list[Any]]]] = {}
         """The points in the log, in order of arrival."""
+        self._paged: Final[dict[int, int]] = {}
+        """For each series, how many of those points the pages know about."""
         self._count, self._most_open, self._since = 0, most_open, now
         try:
             self._load()
@@ -131,7 +136,8 @@ class Store:
         self.db = sqlite3.connect(self.files.folder / FILE, isolation_level=None, check_same_thread=False)
         self.blocks = Blocks(self.db)
         self.hourly = Hours(self.db)
-        self.corrections = corrections.Corrections(self.db)
+        self.corrections = corrections.Corrections(self.db, self._on_correction)
+        self.pages = pages.Pages(self.db)
 
     def _set_up(self) -> None:
         (version,) = self.db.execute("PRAGMA user_version").fetchone()
@@ -145,7 +151,7 @@ class Store:
         ):
             self.db.execute(f"PRAGMA {pragma}")
         if version < FORMAT:
-            self.db.executescript(_SCHEMA)
+            self.db.executescript(f"BEGIN; {''.join(_UPGRADES[version:])} PRAGMA user_version = {FORMAT}; COMMIT")
         self.db.execute(corrections.TABLE)
 
     def _watch_database(self) -> None:
@@ -208,6 +214,7 @@ class Store:
                 hours = [converted_hour(hour, convert) for hour in self.hourly.frozen(series.id, since)]
                 self.hourly.add(series.id, hours, frozen=True, overwrite=True)
                 series.value = convert(series.value)
+                self.pages.rework(series.id, partial(converted_flows, since=since, convert=convert))
             elif old.unit and about.unit and old.unit != about.unit and series.last:
                 series.last, series.value = series.last + 1, None
                 series.about = replace(about, sections=(*old.sections, (series.last, old.unit)))
@@ -220,6 +227,8 @@ class Store:
                     self.touch(series, [start])
             if convert is not None or old.wraps != about.wraps or (old.record == AMOUNT) != (about.record == AMOUNT):
                 self._sum_up_days(series, self.blocks.days(series.id, since))
+            if old.record != about.record:
+                self.pages.outdate(series.id, 0, NEVER)
             self.save(series)
 
     def append(self, now: int, points: Sequence[tuple[Path, int, Any]]) -> None:
@@ -255,6 +264,7 @@ class Store:
             self.set_meta("done", done)
             self.set_meta("written", self.written)
         self._open.clear()
+        self._paged.clear()
         self._count, self._since = 0, self.written
         self._log.drop(done)
 
@@ -284,10 +294,27 @@ class Store:
         series = self.series.get(path)
         if series is None:
             return EMPTY
-        stored, logged = self.blocks.read(series.id, start, end, most), between(self.logged(series.id), 0, end + 1)
+        logged = between(self.logged(series.id), 0, end + 1)
+        if self._is_enough(series, logged, bisect_left(logged.times, start) - CONTEXT):
+            return between(logged, logged.times[bisect_left(logged.times, start) - CONTEXT], NEVER)
+        stored = self.blocks.read(series.id, start, end, most)
         if not logged.times:
             return stored
         return (merged if stored.times and stored.times[-1] >= logged.times[0] else chained)([stored, logged])
+
+    def explained(self, series: Series, start: int, end: int, changes: int = CONTEXT) -> Track:
+        """Return the points of a period, and the readings on either side that decide a counter's gains in it."""
+        logged = self.logged(series.id)
+        track = widened(logged, start, end, changes)
+        if not (track.times and self._is_enough(series, logged, bisect_left(logged.times, track.times[0]) - 1)):
+            stored = self.blocks.around(series.id, start, end, changes)
+            is_mixed = stored.times and track.times and stored.times[-1] >= track.times[0]
+            track = (merged if is_mixed else chained)([stored, track])
+        return _with_context(track, start, end) if changes == CONTEXT else widened(track, start, end, changes)
+
+    def _is_enough(self, series: Series, logged: Track, at: int) -> bool:
+        """Return True if the log has a point at this position, and the blocks have none from then on."""
+        return at >= 0 and self.blocks.last(series.id) < logged.times[at]
 
     def logged(self, id: int) -> Track:
         """Return the points of a series that are not in a block yet."""
@@ -301,30 +328,92 @@ class Store:
 
     def hours(self, path: Path, start: int, end: int, now: int) -> list[Span]:
         """Return statistics for the local hours that overlap the period. The current hour ends at `now`."""
-        edges = edges_of(start, end, "hour")
+        series, edges = self.series[path], edges_of(start, end, "hour")
+        revised = self._revised(series, edges[0], edges[-1], now)
         edges[-1] = max(min(edges[-1], now), edges[-2])
+        return [revised.get(hour.start, hour) for hour in self.hourly.read(series.id, edges)]
+
+    def spans(self, path: Path, edges: Sequence[int], now: int) -> list[Span]:
+        """Return statistics between `edges`. An hour belongs to the interval in which it begins."""
         series = self.series[path]
+        since, until = max(edges[0], self.first(series) or 0), min(edges[-1], now)
+        if since >= until:
+            return gathered([], edges)
+        first = edges_of(since, since, "hour")[0]
+
+        def on_hour(time: int) -> int:
+            return time + (first - time) % HOUR
+
+        revised = self._revised(series, first, on_hour(until), now)
+        cuts = {on_hour(edge) for edge in edges if first < edge < until} | {first, on_hour(until)}
+        cuts.update(revised, (start + HOUR for start in revised))
+        parts = self.hourly.summaries(series.id, sorted(cuts), series.about.kind)
+        return gathered([revised.get(part.start, part) for part in parts], edges, series.about.kind)
+
+    def _revised(self, series: Series, start: int, end: int, now: int) -> dict[int, Span]:
+        """Return the hours between two whole hours that differ from their rows, through the log or a correction."""
+        revised = {hour.start: hour for hour in self._hours_with_log(series, start, end, now)}
+        for time, gain in self.corrections.gains(str(series.path), series.about.unit, start, end).items():
+            begin = _hour_of(time, start)
+            hour = revised.get(begin) or self.hourly.one(series.id, begin)
+            if hour.mean is not None:  # an hour whose data was deleted stays empty
+                revised[begin] = hour._replace(gain=gain)
+        return revised
+
+    def _hours_with_log(self, series: Series, start: int, end: int, now: int) -> Iterator[Span]:
+        """Yield the hours since the log began, and those of the changes before, whose gains it may decide."""
+        changed = self._logged_since(series, now)
+        wanted = set(range(max(_hour_of(changed - 1, start), start), end, HOUR))
+        if series.id in self._open:
+            times, values = between(self.explained(series, changed, changed, REACH), 0, changed)
+            changes = (next(group) for _, group in groupby(range(len(times)), values.__getitem__))
+            wanted.update(begin for at in changes if start <= (begin := _hour_of(times[at] - 1, start)) < end)
+        if not wanted:
+            return
+        last = max(wanted)
+        edges = [*sorted(wanted | {begin + HOUR for begin in wanted - {last}}), max(min(last + HOUR, now), last)]
+        frozen = {hour.start for hour in self.hourly.frozen(series.id, edges[0], edges[-1])}
+        for hour in series.summarized(self.explained(series, edges[0], edges[-1]), edges):
+            if hour.start in wanted and hour.end >= changed:
+                yield hour
+            elif hour.start in wanted and hour.start not in frozen:
+                yield self.hourly.one(series.id, hour.start)._replace(gain=hour.gain)
+
+    def _logged_since(self, series: Series, now: int) -> int:
+        """Return the time of the first point in the log, or else `now`."""
         changed = min([now, *self.logged(series.id).times[:1]])
         if changed < now - 2 * DAY:  # a very late point: do not recompute everything since
             self.compress()
-            changed = now
-        hours = list(self.hourly.read(series.id, edges))
-        logged = self.logged(series.id)
+            return now
+        return changed
 
-        def around(start: int, end: int, changes: int) -> Track:
-            stored = self.blocks.around(series.id, start, end, changes)
-            return merged([stored, logged]) if logged.times else stored
+    def expired_hours(self, series: Series, start: int, end: int, now: int) -> list[Span]:
+        """Return the past hours that overlap a period, and whose points are gone."""
+        until = min([now, *self.logged(series.id).times[:1]])
+        return [hour for hour in self.hourly.expired(series.id, edges_of(start, end, "hour")) if hour.end <= until]
 
-        earlier = widened(around(changed, changed, REACH), changed, changed, REACH).times[:1] if logged.times else []
-        at = max(bisect_left(edges, min([changed, *earlier])) - 1, 0)
-        track = _with_context(around(edges[at], edges[-1], CONTEXT), edges[at], edges[-1]) if edges[at + 1 :] else EMPTY
-        frozen = {hour.start for hour in self.hourly.frozen(series.id, edges[at], edges[-1])}
-        for place, hour in enumerate(series.summarized(track, edges[at:]), at):
-            if hour.end >= changed:
-                hours[place] = hour
-            elif hour.start not in frozen:
-                hours[place] = hours[place]._replace(gain=hour.gain)
-        return self.corrections.applied(str(path), series.about.unit, hours)
+    def corrected_hours(self, series: Series, start: int, end: int, now: int) -> list[Span]:
+        """Return the hours that overlap a period, and whose gain a user has set."""
+        times = self.corrections.gains(str(series.path), series.about.unit, start - HOUR + 1, min(end, now))
+        return [self.hours(series.path, time, time + 1, now)[0] for time in times]
+
+    def outdate_by_log(self, series: Series, now: int) -> None:
+        """Mark the pages as outdated as far as new points in the log bear on them."""
+        times, _ = self._open.get(series.id, EMPTY)
+        changed = min(times[self._paged.get(series.id, 0) :], default=None)
+        if changed is None:
+            return
+        if changed < now - 2 * DAY:  # a very late point, as above
+            self.compress()
+            return
+        self._paged[series.id] = len(times)
+        if series.about.record == "counter":
+            changed = min(changed, *self.explained(series, changed, changed, REACH).times[:1])
+        self.pages.outdate(series.id, changed - 1, NEVER)
+
+    def _on_correction(self, correction: corrections.Correction) -> None:
+        if series := self.series.get(Path.parse(correction.path)):
+            self.pages.outdate(series.id, correction.start, correction.start + HOUR)
 
     def size(self) -> int:
         """Return the number of bytes in use in the database."""
@@ -344,6 +433,10 @@ class Store:
         self.db.execute("BEGIN IMMEDIATE")
         with self.db:
             yield
+            while self.hourly.changed:
+                id, (start, end) = self.hourly.changed.popitem()
+                following = self.hourly.first(id, end)  # the last value holds into that hour
+                self.pages.outdate(id, start, NEVER if following is None else following + HOUR)
 
     def put(self, series: Series, track: Track) -> int:
         """Merge points into the blocks; returns how many of them are new."""
@@ -367,8 +460,9 @@ class Store:
         self._sum_up(series, start, end)
 
     def touch(self, series: Series, times: Iterable[int]) -> None:
-        """Note in the journal that the days of these times have changed."""
-        rows = [(day, series.id) for day in sorted({time // DAY for time in times})]
+        """Note in the journal that the days of these times have changed. A local hour may begin the day before."""
+        days = {start // DAY for time in times for start in (time, edges_of(time, time, "hour")[0])}
+        rows = [(day, series.id) for day in sorted(days)]
         self.db.executemany("INSERT OR REPLACE INTO journal (day, series) VALUES (?, ?)", rows)
 
     def save(self, series: Series) -> None:
@@ -439,6 +533,11 @@ def _with_context(track: Track, start: int, end: int) -> Track:
     if len(readings) < REACH:
         return track
     return between(track, readings[median_low(list(readings)[:5])], NEVER)
+
+
+def _hour_of(time: int, whole_hour: int) -> int:
+    """Return the start of the hour that a time is in, given the start of any other."""
+    return time - (time - whole_hour) % HOUR
 
 
 def _hours_of(times: Iterable[int]) -> set[tuple[int, int]]:

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, between
 from kvagents.series.codec import decode, encode
 from kvagents.series.union import MS
+from kvnode.model.kinds import weighted_mean
 
 FULL: Final = 1_440
 """The target number of points per block. A block with less than half as many absorbs the points that follow."""
@@ -22,6 +23,11 @@ _TIME_BITS: Final = 43
 _TIME_MASK: Final = (1 << _TIME_BITS) - 1
 NEVER: Final = _TIME_MASK * MS
 """Later than any point: the year 2248."""
+
+
+_SUMMARY: Final = """SELECT count(*), min(low), max(high), total(mean * covered), total(covered), total(gain),
+    (SELECT last FROM hours WHERE id >= ?1 AND id < ?2 ORDER BY id DESC LIMIT 1)
+    FROM hours WHERE id >= ?1 AND id < ?2"""
 
 
 class _Block(NamedTuple):
@@ -105,6 +111,11 @@ class Blocks:
         days = {time - time % DAY for id, last in rows for time in (_time(id), last)}
         return sorted(day for day in days if start - DAY < day < end)
 
+    def last(self, series: int) -> int:
+        """Return the time of the last point, or 0."""
+        query = "SELECT last FROM blocks WHERE id >= ? AND id < ? ORDER BY id DESC LIMIT 1"
+        return int((self._db.execute(query, _keys(series, 0, NEVER)).fetchone() or (0,))[0])
+
     def size(self, series: int, start: int = 0, end: int = NEVER) -> tuple[int, int]:
         """Count the points and bytes of the blocks that begin in the period."""
         query = "SELECT total(count), total(length(data)) FROM blocks WHERE id >= ? AND id < ?"
@@ -117,13 +128,14 @@ class Hours:
 
     def __init__(self, db: sqlite3.Connection) -> None:
         self._db: Final = db
+        self.changed: Final[dict[int, tuple[int, int]]] = {}
+        """For each series, the period in which rows were added or removed. The store empties it at each commit."""
 
     def read(self, series: int, edges: Sequence[int]) -> Iterator[Span]:
         """Yield every hour between `edges`. An hour without a row repeats the previous value."""
         # By position rather than by time: the time zone may have moved by half an hour since.
         rows = {(_time(row[0]) - edges[0]) // HOUR: row[1:] for row in self._rows(series, edges[0], edges[-1])}
-        query = "SELECT last FROM hours WHERE id >= ? AND id < ? ORDER BY id DESC LIMIT 1"
-        (held,) = self._db.execute(query, _keys(series, 0, edges[0])).fetchone() or (None,)
+        held, _ = self._before(series, edges[0])
         for at, (start, end) in enumerate(pairwise(edges)):
             if row := rows.get(at):
                 yield Span(start, end, *row)
@@ -131,18 +143,74 @@ class Hours:
             else:
                 yield Span(start, end, held, held, held, held, 0.0, 0 if held is None else HOUR)
 
+    def one(self, series: int, start: int) -> Span:
+        """Return the hour with this start."""
+        return next(self.read(series, (start, start + HOUR)))
+
+    def summaries(self, series: int, edges: Sequence[int], kind: str | None) -> Iterator[Span]:
+        """Yield what joining the hours of :meth:`read` would give between `edges`, which lie on whole hours.
+
+        SQLite adds up the rows, which is much faster and needs no memory.
+        """
+        held, _ = self._before(series, edges[0])
+        for start, end in pairwise(edges):
+            keys = _keys(series, start, end)
+            count, low, high, weighted, covered, gain, last = self._db.execute(_SUMMARY, keys).fetchone()
+            values, weights = [weighted / covered] if covered else [], [covered] if covered else []
+            if kind == "wind_direction" and covered:
+                query = "SELECT mean, covered FROM hours WHERE id >= ? AND id < ? AND covered"
+                values, weights = map(list, zip(*self._db.execute(query, keys), strict=True))
+            if count < (end - start) // HOUR:
+                repeated = self._repeated(series, start, end, held) if count else {held: end - start}
+                repeated.pop(None, None)
+                values += repeated
+                weights += repeated.values()
+                extremes = [*repeated, *([] if low is None else [low, high])]
+                low, high = min(extremes, default=None), max(extremes, default=None)
+            held = last if count else held
+            mean = weighted_mean(kind, values, weights) if weights and low != high else high
+            yield Span(start, end, low, mean, high, held, gain, int(sum(weights)))
+
+    def _repeated(self, series: int, start: int, end: int, held: Any) -> dict[Any, int]:
+        """Return the time for which each value fills hours without a row."""
+        lengths: dict[Any, int] = {}
+        query = "SELECT (id - ?1) / ?3, last FROM hours WHERE id >= ?1 AND id < ?2"
+        rows = self._db.execute(query, (*_keys(series, start, end), HOUR // MS))
+        following = 0
+        for at, last in (*rows, ((end - start) // HOUR, None)):
+            if at > following:
+                lengths[held] = lengths.get(held, 0) + (at - following) * HOUR
+            following, held = at + 1, last
+        return lengths
+
+    def _before(self, series: int, time: int) -> tuple[float | None, bool]:
+        """Return the value at the end of the last row before a time, and whether that row is frozen."""
+        query = "SELECT last, frozen FROM hours WHERE id >= ? AND id < ? ORDER BY id DESC LIMIT 1"
+        return self._db.execute(query, _keys(series, 0, time)).fetchone() or (None, False)
+
+    def expired(self, series: int, edges: Sequence[int]) -> list[Span]:
+        """Return the hours between `edges` that no points stand behind: frozen ones, and those that repeat them."""
+        query = "SELECT (id - ?1) / ?3, frozen FROM hours WHERE id >= ?1 AND id < ?2"
+        rows = dict(self._db.execute(query, (*_keys(series, edges[0], edges[-1]), HOUR // MS)))
+        _, is_frozen = self._before(series, edges[0])
+        if not is_frozen and not any(rows.values()):
+            return []
+        return [hour for at, hour in enumerate(self.read(series, edges)) if (is_frozen := rows.get(at, is_frozen))]
+
     def frozen(self, series: int, start: int = 0, end: int = NEVER, most: int = -1) -> list[Span]:
         """Return the frozen hours that begin in the period."""
         rows = self._rows(series, start, end, f"AND frozen ORDER BY id LIMIT {most:d}")
         return [Span(_time(id), _time(id) + HOUR, *rest) for id, *rest in rows]
 
-    def first(self, series: int) -> int | None:
-        """Return the start of the first stored hour, if any."""
-        rows = self._rows(series, 0, NEVER, "ORDER BY id LIMIT 1")
+    def first(self, series: int, start: int = 0) -> int | None:
+        """Return the start of the first stored hour from a time on, if any."""
+        rows = self._rows(series, start, NEVER, "ORDER BY id LIMIT 1")
         return _time(rows[0][0]) if rows else None
 
-    def add(self, series: int, hours: Iterable[Span], *, frozen: bool = False, overwrite: bool = False) -> int:
+    def add(self, series: int, hours: Sequence[Span], *, frozen: bool = False, overwrite: bool = False) -> int:
         """Store hours; returns how many were written."""
+        for hour in hours:
+            self._note(series, hour.start, hour.end)
         verb = "REPLACE" if overwrite else "INSERT OR IGNORE"
         query = f"{verb} INTO hours VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
         return self._db.executemany(query, [(_key(series, hour.start), *hour[2:], frozen) for hour in hours]).rowcount
@@ -151,6 +219,11 @@ class Hours:
         """Remove the hours that begin in the period. `unknown_too` includes frozen hours without data."""
         query = "DELETE FROM hours WHERE id >= ? AND id < ? AND (? OR NOT frozen OR (? AND mean IS NULL))"
         self._db.execute(query, (*_keys(series, start, end), frozen_too, unknown_too))
+        self._note(series, start, end)
+
+    def _note(self, series: int, start: int, end: int) -> None:
+        first, last = self.changed.get(series, (start, end))
+        self.changed[series] = min(first, start), max(last, end)
 
     def freeze(self, series: int, end: int) -> None:
         """Freeze the hours that begin before `end`."""

@@ -17,9 +17,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kvagents.framework.past.points import points_of
-from kvagents.framework.past.track import DAY, HOUR, SECOND, edges_of, summarized
+from kvagents.framework.past.track import DAY, HOUR, SECOND, edges_of, gathered, summarized
 from kvagents.series import edits
-from kvagents.series.answers import gathered
 from kvagents.series.backup import copy_store
 from kvagents.series.catalogue import recordable
 from kvagents.series.codec import decode, encode

@@ -105,18 +105,26 @@ class Past:
         return await self.each("points", _paths(paths), arguments, wire.to_points, of_node)
 
     async def spans(
-        self, paths: Paths, start: datetime, end: datetime, by: By = "hour", *, zone: ZoneInfo | None = None
+        self,
+        paths: Paths,
+        start: datetime,
+        end: datetime,
+        by: By = "hour",
+        *,
+        zone: ZoneInfo | None = None,
+        clips: bool = False,
     ) -> dict[Path, Spans]:
         """Return low, mean, high, last and gain per path, for each local hour, day or month the range touches.
 
-        Days and months are those of `zone`, or else of the recording host.
+        The calendar is that of `zone`, or else of the recording host. With `clips`, the first and the last span leave
+        out the hours outside the range.
         """
         since, until = self._limits(start, end)
         if by == "hour" and until - since > MOST_HOURS * HOUR:
             raise ValueError(f"that is more than {MOST_HOURS} hours; ask by day or month, or for a shorter time")
 
         async def of_node(path: Path) -> Spans:
-            edges = edges_of(since, until, by, zone)
+            edges = edges_of(since, until, by, zone, clips=clips)
             edges[-1] = max(min(edges[-1], micros(self._wall())), edges[-2])
             unit, kind = await meaning_of(self._kv, path)
             known = kinds().get(kind) if kind else None
@@ -126,7 +134,7 @@ class Past:
         def read(reply: Mapping[str, Any]) -> Spans:
             return Spans(wire.to_spans(reply["spans"]), reply["unit"], reply["record"])
 
-        arguments = {"start": since, "end": until, "by": by, "zone": None if zone is None else zone.key}
+        arguments = {"start": since, "end": until, "by": by, "zone": None if zone is None else zone.key, "clips": clips}
         return await self.each("spans", _paths(paths), arguments, read, of_node)
 
     async def totals(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import chain, compress, pairwise
 from typing import Final
 
-from kvagents.framework.past.track import SECOND, Span, Track, clipped, number, summarized
+from kvagents.framework.past.track import SECOND, Span, Track, clipped, summarized
 
 MOST: Final = 5_000
 """The maximum number of points in one reply."""
@@ -47,7 +47,7 @@ def points_of(
 ) -> Points:
     """Downsample a track between two times to at most `most` points."""
     found = clipped(track, start, end)
-    if any(isinstance(value, bool) for value in found.values):
+    if bool in set(map(type, found.values)):
         record = "state"
     if len(found.times) <= most:
         known = [
@@ -97,9 +97,8 @@ def points_of_spans(
 def _gaps(track: Track, start: int, end: int) -> list[tuple[float, float]]:
     times, values = track
     unknown = [] if times and times[0] == start else [(start, times[0] if times else end)]
-    for (time, value), (until, _) in pairwise([*zip(times, values, strict=True), (end, None)]):
-        if number(value) is None:
-            unknown.append((time, until))
+    is_unknown = map((str, type(None)).__contains__, map(type, values))
+    unknown += compress(pairwise(chain(times, [end])), is_unknown)
     return _joined_gaps(unknown)
 
 

@@ -173,11 +173,28 @@ def joined(spans: Sequence[Span], start: int, end: int, kind: str | None = None)
     )
 
 
-def edges_of(start: int, end: int, by: By, zone: tzinfo | None = None) -> list[int]:
+def gathered(hours: Sequence[Span], edges: Sequence[int], kind: str | None = None) -> list[Span]:
+    """Combine hourly statistics into the intervals between `edges`."""
+    starts = [hour.start for hour in hours]
+    found = []
+    for start, end in pairwise(edges):
+        group = hours[bisect_left(starts, start) : bisect_left(starts, end)]
+        if len(group) == 1:
+            found.append(Span(start, *group[0][1:]))
+        else:
+            found.append(joined(group, start, group[-1].end if group else end, kind))
+    return found
+
+
+def edges_of(start: int, end: int, by: By, zone: tzinfo | None = None, *, clips: bool = False) -> list[int]:
     """Return the boundaries of the local hours, days, weeks, months or years covering `start` to `end`.
 
-    The end of the last one is included. A day has 23 or 25 hours when clocks change.
+    The end of the last one is included. A day has 23 or 25 hours when clocks change. With `clips`, the first and
+    the last have only the hours that the period touches.
     """
+    if clips:
+        outer = [edges_of(time, time, "hour") for time in (start, max(end - 1, start))]
+        return [outer[0][0], *edges_of(start, end, by, zone)[1:-1], outer[1][1]]
     local = datetime.fromtimestamp(start / SECOND, zone)
     begin = local.replace(minute=0, second=0, microsecond=0)
     if by == "hour":

@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Final
 
+import anyio.to_thread
+
 from kvagents.framework import Failed
-from kvagents.framework.past.track import Span, Track, edges_of, micros, summarized
+from kvagents.framework.past.flows import PAGE, Flows, flows_of
+from kvagents.framework.past.track import Span, Track, edges_of, gathered, micros, summarized
 from kvagents.series.meaning import About
 from kvagents.series.remote import Readable
 from kvagents.series.remote.names import Names
@@ -40,14 +44,24 @@ class RemoteArchive:
             raise Failed("limit", f"{path} has more than {MOST_POINTS} points in this period; choose a shorter one")
         return track
 
-    async def hours(self, path: Path, start: int, end: int) -> list[Span]:
-        """Compute the hourly statistics of a period, starting at its first point."""
-        track, end = await self.read(path, start, end + 1), min(end, micros(self.wall()))
-        if not track.times or max(start, track.times[0]) >= end:
-            return []
-        edges = edges_of(max(start, track.times[0]), end, "hour")
+    async def spans(self, path: Path, edges: Sequence[int]) -> list[Span]:
+        """Compute the statistics between `edges`, from the hour of the first point on."""
+        track, end = await self.read(path, edges[0], edges[-1] + 1), min(edges[-1], micros(self.wall()))
+        if not track.times or max(edges[0], track.times[0]) >= end:
+            return gathered([], edges)
+        hours = edges_of(max(edges[0], track.times[0]), end, "hour")
         about = self.meanings().get(path, About())
-        return summarized(track, [*edges[:-1], end], about.wraps, kind=about.kind)
+        return gathered(summarized(track, [*hours[:-1], end], about.wraps, kind=about.kind), edges, about.kind)
+
+    async def flows(self, paths: Sequence[Path], page: int) -> dict[Path, Flows]:
+        """Compute one page of those series that have points there."""
+        pages, meanings, now = {}, self.meanings(), micros(self.wall())
+        for path in paths:
+            track, about = await self.read(path, page * PAGE, (page + 1) * PAGE + 1), meanings.get(path, About())
+            if track.times:
+                compute = partial(flows_of, track, page, now, record=about.record, wraps=about.wraps)
+                pages[path] = await anyio.to_thread.run_sync(compute)
+        return pages
 
     async def is_coarse(self, path: Path, start: int, end: int) -> bool:
         """Return False, because a remote store has only raw points."""
