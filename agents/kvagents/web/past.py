@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast, get_args
 from zoneinfo import ZoneInfo
 
 from aiohttp import web
@@ -15,6 +15,7 @@ from kvagents.web.visitors import Visitor
 from kvagents.web.zone import zone_for
 from kvnode.client import NotFound
 from kvnode.client.rows import details_row, recorded_row, written_row
+from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
 if TYPE_CHECKING:
@@ -22,9 +23,11 @@ if TYPE_CHECKING:
 
 POINTS: Final = 1_000
 LINES: Final = 200
-MAX_DAYS: Final = 400
+MAX_TOTALS: Final = 10_000
 EPOCH: Final = datetime.fromtimestamp(0, UTC)
 DAY: Final = timedelta(days=1)
+MICROSECOND: Final = timedelta(microseconds=1)
+_SHORTEST: Final = {"hour": DAY / 24, "day": DAY}
 
 
 async def history(request: web.Request, visitor: Visitor) -> web.Response:
@@ -63,32 +66,62 @@ async def series(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET series/PATH``: the points for a plot."""
     from kvagents.framework.past import MOST, Past
 
-    now = SYSTEM.now()
-    end = time_of(request, "end", now) or now
-    start = time_of(request, "start", now) or max(end, EPOCH) - DAY
-    most = number_of(request, "most", POINTS, MOST) or POINTS
-    path = place_of(request)
-    if not EPOCH <= start < min(end, now):
-        raise Problem("bad_request", "start must be in the past, before end, and not before 1970")
-    with suppress(NotFound):
-        await visitor.kv.get(path)  # the node refuses this unless the user may read the path
-    found = (await Past(visitor.kv).points(path, start, min(end, now), most))[path]
-    return answer({"path": str(path), "start": start.timestamp(), "end": min(end, now).timestamp(), **columns(found)})
+    most, path = number_of(request, "most", POINTS, MOST) or POINTS, place_of(request)
+    period = await _period_or_times(request, visitor)
+    end = max(period.start, min(period.end, SYSTEM.now()))
+    await _check_readable(visitor, path)
+    found = (await Past(visitor.kv).points(path, period.start, end, most))[path]
+    bounds = {"start": period.start.timestamp(), "end": end.timestamp(), "period": _bounds(period)}
+    return answer({"path": str(path), **bounds, **columns(found)})
 
 
 async def totals(request: web.Request, visitor: Visitor) -> web.Response:
-    """``GET totals/PATH``: a counter's increase, or the energy of a power, for each day."""
-    from kvagents.framework.past import Past
+    """``GET totals/PATH``: a counter's increase, or the energy of a power, for each hour, day, week, month or year."""
+    from kvagents.framework.past import By, Past
+    from kvagents.framework.past.periods import name_of
 
-    now, path = SYSTEM.now(), place_of(request)
-    start = time_of(request, "start", now) or now - DAY
-    if not now - MAX_DAYS * DAY <= start < now:
-        raise Problem("bad_request", f"start must be within the last {MAX_DAYS} days")
+    path, period = place_of(request), await _period_or_times(request, visitor)
+    is_named = "period" in request.query
+    by: Any = request.query.get("by", period.by if is_named else "day")
+    if by not in get_args(By):
+        raise Problem("bad_request", f"by must be one of {', '.join(get_args(By))}")
+    if (min(period.end, SYSTEM.now()) - period.start) / _SHORTEST.get(by, 7 * DAY) > MAX_TOTALS:
+        raise Problem("bad_request", f"that is more than {MAX_TOTALS} rows; shorten the period, or choose another by")
+    await _check_readable(visitor, path)
+    rows = []
+    if period.start < SYSTEM.now():
+        zone = cast("ZoneInfo | None", period.zone)
+        found = await Past(visitor.kv).spans(path, period.start, period.end, by, zone=zone, clips=is_named)
+        edges = period.edges(by)
+        for total, start, end in zip(found[path].totals(), edges, edges[1:], strict=False):
+            times = {"start": total.start, "end": EPOCH + end * MICROSECOND, "period": name_of(start, by, period.zone)}
+            rows.append({**times, "value": total.value, "unit": total.unit, "covered": total.covered})
+    return answer({"rows": rows, "by": by, "period": _bounds(period)})
+
+
+async def _check_readable(visitor: Visitor, path: Path) -> None:
     with suppress(NotFound):
         await visitor.kv.get(path)  # the node refuses this unless the user may read the path
-    days = await Past(visitor.kv).totals(path, start, now, "day", zone=_zone_of(request))
-    rows = [{"start": day.start, "value": day.value, "unit": day.unit, "covered": day.covered} for day in days]
-    return answer({"rows": rows})
+
+
+def _bounds(period: Period) -> dict[str, float]:
+    return {"start": period.start.timestamp(), "end": period.end.timestamp()}
+
+
+async def _period_or_times(request: web.Request, visitor: Visitor) -> Period:
+    """Parse `period`, or else `start` and `end`. Raises Problem."""
+    from kvagents.framework.past import Period
+
+    if "period" in request.query:
+        if "start" in request.query or "end" in request.query:
+            raise Problem("bad_request", "give either period, or start and end")
+        return await period_in(request, visitor)
+    now = SYSTEM.now()
+    end = min(time_of(request, "end", now) or now, now)
+    start = time_of(request, "start", now) or max(end, EPOCH) - DAY
+    if not EPOCH <= start < end:
+        raise Problem("bad_request", "start must be in the past, before end, and not before 1970")
+    return Period(start, end, _zone_of(request))
 
 
 async def period_in(request: web.Request, visitor: Visitor, default: str = "day") -> Period:
@@ -119,7 +152,13 @@ async def logbook(request: web.Request, visitor: Visitor) -> web.Response:
     now, path = SYSTEM.now(), path_of(request.query.get("path", ":"))
     before = min(max(time_of(request, "before", now) or now + DAY, EPOCH), now + DAY)
     limit = number_of(request, "limit", LINES, MAX_PAGE) or 1
-    rows = await logbook_of(visitor.kv, path, before, limit, below=True)
+    since = None
+    if "period" in request.query:
+        period = await period_in(request, visitor)
+        since = period.start
+        if period.end < now:  # a host whose clock is ahead has lines that lie after now
+            before = min(before, period.end)
+    rows = await logbook_of(visitor.kv, path, before, limit, below=True, since=since)
     return answer({"rows": rows, "more": len(rows) >= limit})
 
 
