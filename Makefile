@@ -1,8 +1,9 @@
 # Everything here runs in a virtual environment that make builds itself: only Python 3.11 or newer and its venv are needed.
-# PYTHON=python3.13 make test   takes another interpreter.
+# PYTHON=python3.15 make test   takes another interpreter.
 
-# The system's Python comes first if it will do: pyenv's is built without optimisation, and takes a third longer.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; assert sys.version_info >= (3, 11); print(sys.executable)' 2>/dev/null || echo python3)
+# The version in .python-version comes first, and then the system's Python, on which the packages and images run.
+usable = $(1) -c 'import ensurepip, sys; assert sys.version_info >= (3, 11); print(sys.executable)' 2>/dev/null
+PYTHON ?= $(shell $(call usable,python$$(cat .python-version)) || $(call usable,/usr/bin/python3) || echo python3)
 # With this set, each pytest process would compile its plug-ins again.
 unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
@@ -142,7 +143,8 @@ screenshot: $(DEV) ## photograph the family's house in Chromium, as root: docs/w
 vendor: ## bundle Lit, uPlot and Lucide for the web interface from their lock file; needs npm
 	@bash agents/kvagents/web/vendor/build.sh
 
-# Used as constraints, requirements.lock has wheels for Python 3.11 to 3.14 on amd64 and arm64; orjson has none for 3.15.
+# Used as constraints, requirements.lock has wheels for Python 3.11 to 3.14 on amd64 and arm64; orjson has none for 3.15,
+# which is why .python-version says 3.14.
 # To check a version: uv pip compile pyproject.toml --extra all --constraints distribution/requirements.lock
 #   --only-binary :all: --python-version 3.14 --python-platform aarch64-manylinux_2_36
 # The target does not depend on $(DEV), which cannot be built while the locks contradict pyproject.toml.
