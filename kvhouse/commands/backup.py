@@ -15,6 +15,7 @@ import asyncclick as click
 
 from kvhouse.commands.shared import FOLDER
 from kvnode.cli.arguments.compose_folder import compose_option, plan_containers
+from kvnode.cli.arguments.file_names import check_file_name
 from kvnode.cli.command import command
 from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
 from kvnode.cli.console import Console
@@ -108,6 +109,7 @@ def _size(file: FilePath) -> int:
 
 
 def _check_target(file: FilePath, *, force: bool) -> None:
+    check_file_name(file, "a tar archive")
     if file.exists() and not force:
         raise usage(f"{file}: already exists; choose another name, or replace it with --force")
     if not file.parent.is_dir():

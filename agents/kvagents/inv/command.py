@@ -18,6 +18,7 @@ from kvagents.inv.fields import InventoryError, Port
 from kvagents.inv.formats import ansible, dhcp, dnsmasq, dot, hosts, lldp, netbox
 from kvagents.inv.formats.merge import Merge, decode, merge_into
 from kvagents.inv.model import size_of
+from kvnode.cli.arguments.file_names import FOLDER, check_file_name
 from kvnode.data.text.plural import counted
 
 MAX_FILE_MIB: Final = 8
@@ -29,6 +30,7 @@ WRITERS: Final = {
     "ansible": ansible.write,
     "dot": dot.write,
 }
+_FORMS: Final = {"kea": "JSON", "ansible": "JSON", "dot": "Graphviz source", "netbox": FOLDER}
 
 
 async def _load(console: Console) -> store.Snapshot:
@@ -129,6 +131,7 @@ async def _import(console: Console, tool: str, files: Sequence[str], dry_run: bo
 
 
 async def _export(console: Console, tool: str, output: FilePath | None) -> None:
+    check_file_name(output or "", _FORMS.get(tool, f"a file for {tool}"))
     snapshot = await _load(console)
     inventory = snapshot.inventory
     if errors := sum(one.severity == "error" for one in check(inventory, snapshot.conflicts)):

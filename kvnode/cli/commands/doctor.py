@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.file_names import check_file_name
 from kvnode.cli.command import command
 from kvnode.cli.connecting import session as sessions
 from kvnode.cli.connecting.address import answers, is_served, node_address, node_variable
@@ -65,6 +66,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     secrets or values. Only you can read the file. Review it before you send it.
     """
     if bundle is not None:
+        check_file_name(bundle, "a gzip archive")
         _check_free(bundle)
     out = console.output()
     found, node_config = _configuration(config)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.file_names import check_file_name
 from kvnode.cli.arguments.idle_options import no_effect
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
@@ -178,6 +179,7 @@ async def backup(console: Console, target: str, data: str | None, force: bool) -
     """
     from kvnode.store.backup import copy_of_store
 
+    check_file_name(target, "an SQLite database")
     out = console.output()
     if data is None:
         of = await fetch_backup(console, target, force=force)

@@ -15,6 +15,7 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.file_names import check_file_name
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
 from kvnode.cli.trust.admin import Admin, now_us, own_label, owner_of, refuse_second_admin
@@ -123,6 +124,7 @@ async def wait_for(link: CommandSession, admin: Admin, names: Sequence[str], how
 
 async def write_invitation(admin: Admin, kind: str, name: str, file: Path, end: bytes = b"") -> None:
     """Admit a node or user with a new key, and write the key and the set to a new file."""
+    check_file_name(file, "an invitation")
     key = PrivateKey.generate()
     try:
         descriptor = new_file(str(file))

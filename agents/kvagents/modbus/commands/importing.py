@@ -10,6 +10,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, command
+from kvnode.cli.arguments.file_names import check_file_name
 from kvnode.data.text.encodings import NotText, decode_export
 
 MAX_BYTES: Final = 1024 * 1024
@@ -64,6 +65,7 @@ async def import_(console: Console, file: str, output: str | None, choices: tupl
     from kvagents.modbus.descriptions import DescriptionError
     from kvagents.modbus.importing.convert import convert
 
+    check_file_name(output or "", "YAML")
     if not all("=" in choice for choice in choices):
         raise click.UsageError("--set: expected NAME=VALUE, such as usage=grid")
     try:

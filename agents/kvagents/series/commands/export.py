@@ -19,10 +19,11 @@ from kvagents.series.formats import EPOCH, MICROSECOND, iso
 from kvagents.series.formats.cells import write_value
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.remote.names import filled
+from kvnode.cli.arguments.file_names import check_file_name, promised
 from kvnode.data.text.csv_text import inert
 from kvnode.data.text.plural import counted
 
-_SUFFIXES: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".lp": "line", ".line": "line"}
+_FORMS: Final = {"csv": "CSV", "jsonl": "JSON lines", "line": "line protocol"}
 
 
 async def export(
@@ -32,7 +33,8 @@ async def export(
     check_period(since, until)
     count = 0
     default = "csv" if console.format in ("human", "csv") else "jsonl"
-    form = as_ or _SUFFIXES.get(file.suffix.lower() if file else "", default)
+    form = as_ or next((form for form, name in _FORMS.items() if name == promised(file or "")), default)
+    check_file_name(file or "", _FORMS[form])
     async with opened(console, path) as (past, paths), aclosing(past.changes(paths, since, until)) as changes:
         known = {where: (str(where), points.unit) for where, points in (await past.points(paths, since, since)).items()}
         with _output(file) as out, console.progress() as progress:

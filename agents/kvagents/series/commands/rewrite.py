@@ -15,6 +15,7 @@ from kvagents.framework.cli.console import Console, halfway, portion
 from kvagents.framework.past.track import micros
 from kvagents.series.backup import copy_store
 from kvagents.series.commands.common import call, inventories, local, shown
+from kvnode.cli.arguments.file_names import FOLDER, check_file_name
 from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
 
@@ -65,6 +66,7 @@ async def rename(console: Console, *, old: Path, new: Path, agent: str | None) -
 
 async def backup(console: Console, *, data: FilePath, target: FilePath) -> None:
     """Copy the series of an agent on this machine."""
+    check_file_name(target, FOLDER)
     try:
         await anyio.to_thread.run_sync(copy_store, data, target)
     except OSError as error:
