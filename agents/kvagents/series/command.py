@@ -42,11 +42,22 @@ def _zone(text: str) -> tzinfo:
         raise ValueError(f"{text!r} is not a time zone, such as UTC or Europe/Berlin") from None
 
 
+def _time_as_text(text: str) -> str:
+    """Validate a time whose zone is not known yet."""
+    moment(text, datetime.now().astimezone())
+    return text
+
+
+def _since_and_until(kind: click.ParamType) -> tuple[click.Option, click.Option]:
+    start = "Start: 7d, 2026-01-31, 12:30 (default: 1d)."
+    return (
+        click.Option(["--since"], type=kind, default="1d", metavar="TIME", help=start),
+        click.Option(["--until"], type=kind, default="now", metavar="TIME", help="End (default: now)."),
+    )
+
+
 _TIME: Final = ParsedParam("time", lambda text: moment(text, datetime.now().astimezone()))
-_SINCE: Final = click.Option(
-    ["--since"], type=_TIME, default="1d", metavar="TIME", help="Start: 7d, 2026-01-31, 12:30 (default: 1d)."
-)
-_UNTIL: Final = click.Option(["--until"], type=_TIME, default="now", metavar="TIME", help="End (default: now).")
+_SINCE, _UNTIL = _since_and_until(_TIME)
 _PATHS: Final = click.Argument(["path"], nargs=-1, required=True, metavar="PATH...")
 _EVER: Final = click.Option(
     ["--since"], type=_TIME, default="1970-01-01T00:00Z", metavar="TIME", help="Start (default: the beginning)."
@@ -69,10 +80,11 @@ series = AgentGroup(
         command(
             "query",
             lazily("kvagents.series.commands.query:query"),
-            help="""Show recorded points, or statistics by hour, day or month.
+            help="""Show recorded points, or statistics by hour, day, week, month or year.
 
             The statistics are mean, low, high and last; gain and rate (gain per hour) for counters; and share, the
-            fraction of the time that a boolean was true.""",
+            fraction of the time that a boolean was true. In JSON and CSV, start is in UTC, and period is the local
+            name of each row, such as 2026-12.""",
             examples=[
                 "kv series query home.attic.temp --since 2h",
                 "kv series query home.+.temp --since 7d --by day --as low,high",
@@ -80,9 +92,8 @@ series = AgentGroup(
             ],
             params=[
                 _PATHS,
-                _SINCE,
-                _UNTIL,
-                click.Option(["--by"], type=click.Choice(("hour", "day", "month")), help="Aggregate, in local time."),
+                *_since_and_until(ParsedParam("time", _time_as_text)),
+                click.Option(["--by"], type=_BY, help="Aggregate, by the house's calendar."),
                 click.Option(
                     ["--as", "as_"],
                     type=ParsedParam("statistics", _statistics),

@@ -85,7 +85,7 @@ class Past:
     """History queries over the connection `kv`. Methods raise KvError, or ValueError for bad arguments."""
 
     def __init__(self, kv: Client, *, wall: Callable[[], datetime] = SYSTEM.now) -> None:
-        self._kv: Final = kv
+        self.kv: Final = kv
         self._wall: Final = wall
         self.failures: Final[dict[str, str]] = {}
         """Agents that failed to answer, with the reason; they are asked last."""
@@ -97,9 +97,7 @@ class Past:
         since, until = self._limits(start, end)
 
         async def of_node(path: Path) -> Points:
-            return points_of(
-                await recorded(self._kv, path, since), since, until, most, *await meaning_of(self._kv, path)
-            )
+            return points_of(await recorded(self.kv, path, since), since, until, most, *await meaning_of(self.kv, path))
 
         arguments = {"start": since, "end": until, "most": most}
         return await self.each("points", _paths(paths), arguments, wire.to_points, of_node)
@@ -126,9 +124,9 @@ class Past:
         async def of_node(path: Path) -> Spans:
             edges = edges_of(since, until, by, zone, clips=clips)
             edges[-1] = max(min(edges[-1], micros(self._wall())), edges[-2])
-            unit, kind = await meaning_of(self._kv, path)
+            unit, kind = await meaning_of(self.kv, path)
             known = kinds().get(kind) if kind else None
-            track = await recorded(self._kv, path, edges[0])
+            track = await recorded(self.kv, path, edges[0])
             return Spans(summarized(track, edges, kind=kind), unit, known.record if known else GAUGE)
 
         def read(reply: Mapping[str, Any]) -> Spans:
@@ -151,11 +149,11 @@ class Past:
         """
         texts = _texts(patterns)
         since, until = self._limits(start, end)
-        paths = sorted({*await self._recorded(texts), *await paths_of(self._kv, texts)}, key=lambda path: path.key)
+        paths = sorted({*await self._recorded(texts), *await paths_of(self.kv, texts)}, key=lambda path: path.key)
         arguments = {"start": since, "end": until, "most": min(max(BUFFERED // max(len(paths), 1), 50), MOST)}
 
         async def of_node(path: Path) -> _Page:
-            return zip(*with_held(await recorded(self._kv, path, since), since, until), strict=True), False
+            return zip(*with_held(await recorded(self.kv, path, since), since, until), strict=True), False
 
         async def interrupted(path: Path) -> _Page:
             raise KvError("no_answer", f"the series agent stopped answering while {path} was being read")
@@ -179,20 +177,20 @@ class Past:
         texts = _texts(patterns)
         found = await self._recorded(texts)
         unmatched = [text for text in texts if not any(map(Pattern(text).matches, found))]
-        return sorted({*found, *await paths_of(self._kv, unmatched)}, key=lambda path: path.key)
+        return sorted({*found, *await paths_of(self.kv, unmatched)}, key=lambda path: path.key)
 
     async def unrecorded(self, patterns: Paths) -> set[Path]:
         """The matching paths that have no history. :meth:`changes` yields only their last write."""
         texts = _texts(patterns)
-        kept = await history_patterns(self._kv)
-        others = set(await paths_of(self._kv, texts)) - await self._recorded(texts)
+        kept = await history_patterns(self.kv)
+        others = set(await paths_of(self.kv, texts)) - await self._recorded(texts)
         return {path for path in others if not any(pattern.matches(path) for pattern in kept)}
 
     async def agents(self) -> list[str]:
         """The running instances, as ``KIND/NAME/HOST``, in the order in which they are asked."""
         here, found = platform.node(), []
         for rank, kind in enumerate(KINDS):
-            async with self._kv.tree(STATUS / (kind,)) as readings:
+            async with self.kv.tree(STATUS / (kind,)) as readings:
                 async for reading in readings:
                     status, name = reading.value, "/".join(map(str, reading.path[len(STATUS) :]))
                     if is_answering(status, self._wall()):
@@ -232,7 +230,7 @@ class Past:
 
     async def _ask(self, agent: str, call: str, arguments: Mapping[str, Any]) -> list[Any] | None:
         try:
-            async with ask(self._kv, agent, call, arguments, timeout_s=PATIENCE_S) as parts:
+            async with ask(self.kv, agent, call, arguments, timeout_s=PATIENCE_S) as parts:
                 found = [part async for part in parts]
         except Failed as error:
             self.failures[agent] = error.message
