@@ -14,8 +14,12 @@ from zoneinfo import ZoneInfo
 
 from kvagents.energy.plan import Losses
 from kvagents.energy.settings import clock_of, cycle_of, path_of, required
+from kvagents.energy.times import QUARTER_S
 from kvagents.framework import AttributeProblem, Config, Problem, checker_for
 from kvagents.framework.control import Image
+from kvagents.framework.past.energy.meters import SiteMeters
+from kvagents.framework.past.energy.settings import SETTINGS, Role, read_settings
+from kvagents.framework.past.energy.tariff import SIDES, Side, Tariffs, per_kwh
 from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
 from kvnode.model.locale import LOCALE, Locale
@@ -235,6 +239,12 @@ TYPES: Final[Mapping[str, type[SiteDevice]]] = {
     "load": Load,
     "heat_pump": HeatPump,
 }
+ROLES: Final[Mapping[type[SiteDevice], Role]] = {
+    Grid: Role.GRID,
+    Pv: Role.SOLAR,
+    Storage: Role.BATTERY,
+    **dict.fromkeys((Car, Load, HeatPump), Role.CONSUMER),
+}
 P = TypeVar("P", bound=SiteDevice)
 
 
@@ -250,6 +260,28 @@ class Site:
     currency: str = "EUR"
     prices: Mapping[str, float | Path] = field(default_factory=dict)
     """``buy`` and ``sell``, each fixed or the path of the present price. The plan provides those that are missing."""
+    tariffs: Tariffs = field(default_factory=Tariffs)
+    """The house's tariffs. From its date on, each replaces `prices` and the planner's own."""
+    price_units: Mapping[str, str | None] = field(default_factory=dict)
+    """The unit of each path from which a tariff takes its prices."""
+
+    def tariff_price(self, side: Side, image: Image, wall: float) -> float | None:
+        """The present price in the house's tariffs; None if they state none, or if it is unknown."""
+        quarter = int(wall // QUARTER_S)
+        price = self.tariffs.price_at(side, quarter, self.zone)
+        if price is None:
+            return None
+        if not price.recorded:
+            return price.by_quarter(quarter, quarter + 1, self.zone)[0]
+        path = price.recorded[0].path
+        reading = image.number(f"tariff.{path}")
+        return None if reading is None else reading * per_kwh(self.price_units[path])
+
+    def meters(self) -> SiteMeters:
+        """What the bill needs to know of the site."""
+        roles = {part.name: (part.paths["power"], ROLES[type(part)]) for part in self.parts if type(part) in ROLES}
+        prices = {side: self.prices[side] for side in SIDES if side in self.prices}
+        return SiteMeters(roles, tuple(car.name for car in self.all(Car)), self.currency, prices)
 
     def circuits_of(self, part: Car | Load | Circuit) -> list[str]:
         """The names of the circuits between a part and the grid. Raises :class:`AttributeProblem`."""
@@ -295,6 +327,7 @@ class Site:
         wired = (part for part in self.parts if not isinstance(part, Meter) or part.is_metered)
         readings = {part.key(signal): part.paths[signal] for part in wired for signal in part.reads}
         prices = {f"price.{name}": path for name, path in self.prices.items() if isinstance(path, Path)}
+        prices |= {f"tariff.{path}": Path.parse(path) for path in self.price_units}
         return {name: self.dest / name for name in ("plan", "mode", "ongoing", "saved")} | needs | readings | prices
 
     def units(self) -> dict[str, str | None]:
@@ -318,9 +351,8 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
                 parts.append(_read_part(str(Path(path[len(config.root) :])), config.own(path), config.tree))
             except AttributeProblem as error:
                 problems.append(Problem(path, str(error), error.key))
-    locale = Locale.from_value(config.tree.get(LOCALE)) or Locale()
     try:
-        return (None if problems else _assemble(config.own(config.root), parts, locale)), problems
+        return (None if problems else _assemble(config.own(config.root), parts, config.tree)), problems
     except AttributeProblem as error:
         return None, [Problem(config.root, str(error), error.key)]
 
@@ -381,7 +413,7 @@ def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
     return source.set if source.device.type == "charger" else usual
 
 
-def _assemble(given: Mapping[str, Any], parts: list[SiteDevice], locale: Locale) -> Site:
+def _assemble(given: Mapping[str, Any], parts: list[SiteDevice], tree: Mapping[Path, Any]) -> Site:
     if misplaced := given.keys() - {"dest", "zone", "cycle", "currency", "buy", "sell", "home", "enabled"}:
         raise AttributeProblem(min(misplaced), "belongs in the entry of a device, below this one")
     dest = path_of(given, "dest")
@@ -401,7 +433,14 @@ def _assemble(given: Mapping[str, Any], parts: list[SiteDevice], locale: Locale)
         for key in ("buy", "sell")
         if key in given
     }
-    site = Site(dest, zone_of(given), cycle_s, grids[0], tuple(parts), given.get("currency", locale.currency), prices)
+    household = read_settings(tree.get(SETTINGS))
+    locale = Locale.from_value(tree.get(LOCALE)) or Locale()
+    currency = given.get("currency", locale.currency)
+    if household.tariffs.all and household.currency:
+        currency = household.currency
+    sources = {path: Source.from_value(tree.get(source_of(Path.parse(path)))) for path in household.tariffs.recorded()}
+    units = {path: source.unit if source else None for path, source in sources.items()}
+    site = Site(dest, zone_of(given), cycle_s, grids[0], tuple(parts), currency, prices, household.tariffs, units)
     for part in parts:
         if isinstance(part, (Car, Load, Circuit)):
             site.circuits_of(part)

@@ -25,6 +25,8 @@ from kvagents.energy.times import QUARTER_S
 from kvagents.energy.tracking import NOT_FOLLOWED
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
+from kvagents.framework.past.energy.meters import SITE_METERS
+from kvagents.framework.past.energy.settings import SETTINGS
 from kvagents.framework.toolbox.binding_state import BindingState
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
@@ -59,7 +61,7 @@ class Ems(EnergyKind[Site, _Handover]):
     summary: ClassVar[str] = "Energy management: batteries, charging points and loads"
     schema: ClassVar[str] = SCHEMA
     simulator_target = "--node"
-    reads: ClassVar[tuple[str, ...]] = ("@.sources.#", "@.locale")
+    reads: ClassVar[tuple[str, ...]] = ("@.sources.#", "@.locale", str(SETTINGS))
 
     def plan(self, config: Config) -> Plan[Site]:
         """Read the site. Inputs that are updated too rarely are reported, but do not stop it."""
@@ -74,6 +76,7 @@ class Ems(EnergyKind[Site, _Handover]):
         """The signals of the site's parts, the prices, and its own values."""
         yield Use(path, WRITES, spec.dest, below=True)
         yield from (Use(path, READS, price) for price in spec.prices.values() if isinstance(price, Path))
+        yield from (Use(path, READS, Path.parse(price)) for price in spec.price_units)
         for part in spec.parts:
             for signal, target in part.paths.items():
                 if signal in part.writes:
@@ -190,6 +193,7 @@ class _Outputs:
         units = {**dict.fromkeys(ENERGIES, "kWh"), **dict.fromkeys(PRICES), THROTTLED: "%"}
         for name, unit in units.items():
             link.feeds(site.dest / ("quarter", name), link.path, QUARTER_STALE_S, unit=unit)
+        link.tell(site.dest / SITE_METERS, site.meters().value())
 
     async def write(self, decision: Decision, image: Image) -> None:
         site = self._site

@@ -24,11 +24,12 @@ from kvagents.energy.ems.storage import StorageControl
 from kvagents.energy.ems.throttling import PROBE_W, SunForHeat, Throttling
 from kvagents.energy.plan import SUN_FOR_HEAT, Advice, EnergyPlan, Slot
 from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, SiteDevice, Storage
-from kvagents.energy.times import moment
+from kvagents.energy.times import QUARTER_S, moment
 from kvagents.energy.tracking import Tracker
 from kvagents.energy.words import MODES, mode_of
 from kvagents.framework import shown
 from kvagents.framework.control import Image, clamp, finite
+from kvagents.framework.past.energy.tariff import SIDES, Side
 from kvagents.framework.planning.stored_times import StoredTimes
 
 CLOCK_JUMP_S: Final = 60.0
@@ -198,7 +199,7 @@ class SiteController:
             why[SUN_FOR_HEAT] = True
         needs = {one.part.name: one.need for one in self._cars} | {one.part.name: one.need for one in self._loads}
         slot = self._plan.slot_at(wall) if self._plan else None
-        prices = {"buy": slot.buy, "sell": slot.sell} if slot else {}
+        prices = {side: self._quarter_price(situation, side, slot) for side in SIDES}
         measured = {**flows, **prices, THROTTLED: 100.0 if situation.hidden.power else 0.0}
         self._deadlines.follow(needs)
         quarter = self._quarters.add(wall, situation.dt_s, measured)
@@ -301,8 +302,8 @@ class SiteController:
             battery=battery,
             slack_s=slack_s,
             clipped=self._clipped(demand, grid, pv, feed_wanted, now),
-            buy=self._price(image, "buy", priced.buy if priced else None),
-            sell=self._price(image, "sell", priced.sell if priced else None),
+            buy=self._price(image, wall, "buy", priced.buy if priced else None),
+            sell=self._price(image, wall, "sell", priced.sell if priced else None),
             is_dimmed=self._is_dimmed,
             on_trial=self.on_trial,
             jump_s=jump_s if has_jumped else 0.0,
@@ -341,7 +342,15 @@ class SiteController:
             self._operator_limit(image, "limit.import", meter.import_fallback),
         )
 
-    def _price(self, image: Image, name: str, planned: float | None) -> float | None:
+    def _quarter_price(self, now: Situation, side: Side, slot: Slot | None) -> float | None:
+        """The price from which forecasts and bills are made. Without a tariff, the plan's is the most detailed."""
+        has_tariff = self._site.tariffs.price_at(side, int(now.wall // QUARTER_S), self._site.zone) is not None
+        price: float | None = getattr(now if has_tariff or slot is None else slot, side)
+        return price
+
+    def _price(self, image: Image, wall: float, name: Side, planned: float | None) -> float | None:
+        if (stated := self._site.tariff_price(name, image, wall)) is not None:
+            return stated
         given = self._site.prices.get(name)
         if given is None:
             return planned

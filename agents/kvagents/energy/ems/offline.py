@@ -133,7 +133,9 @@ async def _recorded(console: Console, name: str, days: int) -> Backtest:
             Config(path, {path: value}, sites) for path, value in (await entries_of(session, "schedule")).items()
         )
         plans = (plan_bindings(config, checker_for("agent-schedule"), read_settings) for config in configs)
-        places = [settings.place for plan in plans for settings in plan.bindings.values() if settings.site == site]
+        places = [
+            settings.place for plan in plans for settings in plan.bindings.values() if settings.site.dest == site.dest
+        ]
         if not places:
             raise click.ClickException(f"no schedule is configured for {name}, so its place and prices are unknown")
         with failures_as(click.ClickException):

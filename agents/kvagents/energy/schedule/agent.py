@@ -19,6 +19,7 @@ from kvagents.energy.times import QUARTER_S, QUARTERS_A_DAY
 from kvagents.framework import READS, WRITES, Config, Failed, Link, Plan, Use, checker_for, plan_bindings
 from kvagents.framework.control import Image
 from kvagents.framework.past import Past
+from kvagents.framework.past.energy.settings import SETTINGS
 from kvnode.client import KvError
 from kvnode.core.path import Path
 
@@ -40,7 +41,7 @@ class Schedule(EnergyKind[ScheduleSettings, Scheduler]):
     summary: ClassVar[str] = "Forecasts and a cost-optimal plan for an ems"
     may_read = ("agent.ems.#",)
     schema: ClassVar[str] = "agent-schedule"
-    reads: ClassVar[tuple[str, ...]] = ("agent.ems.#",)
+    reads: ClassVar[tuple[str, ...]] = ("agent.ems.#", str(SETTINGS))
 
     def plan(self, config: Config) -> Plan[ScheduleSettings]:
         """Read the agent's single entry."""

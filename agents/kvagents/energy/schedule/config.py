@@ -9,6 +9,7 @@ from typing import Any, Final
 from kvagents.energy.settings import clock_of, path_of, required
 from kvagents.energy.site import Pv, Site, read_site
 from kvagents.framework import AttributeProblem, Config, attribute_path
+from kvagents.framework.past.energy.settings import SETTINGS
 from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
 
@@ -44,10 +45,11 @@ def read_settings(config: Config, path: Path) -> ScheduleSettings:
     given: dict[str, Any] = {**DEFAULTS, **config.own(path)}
     root = path_of(given, "site", Path(("agent", "ems", path[-1])))
     entries = {below: value for below, value in config.tree.items() if below.is_below(root)}
-    site, problems = read_site(Config(root, entries))
+    site, problems = read_site(Config(root, entries, {SETTINGS: config.tree.get(SETTINGS)}))
     if site is None:
         raise AttributeProblem("site", str(problems[0]) if entries and problems else f"no ems is configured at {root}")
-    required(given, "buy", "0.30")
+    if "buy" not in given and not any(tariff.buy for tariff in site.tariffs.all):
+        raise AttributeProblem("buy", "is required, such as buy: 0.30, unless the tab Energy has a tariff")
     latitude, longitude = required(given, "place", "[52.5, 13.4]") if site.all(Pv) else (0, 0)
     if not abs(latitude) <= 90:
         raise AttributeProblem("place", "the latitude comes first, and is from -90 to 90, as in [37.8, -122.4]")

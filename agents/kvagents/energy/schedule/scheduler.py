@@ -22,6 +22,7 @@ from kvagents.energy.site import Car, HeatPump, Load, Storage
 from kvagents.energy.times import HOUR_S, QUARTER_S, QUARTERS_A_DAY, moment, next_time
 from kvagents.framework import Failed
 from kvagents.framework.control import Image, finite
+from kvagents.framework.past.energy.tariff import SIDES, Side, stretches
 
 FULL_CHARGE_AT: Final = time(15)
 """The deadline for a full charge, late enough to use most of the day's PV."""
@@ -56,7 +57,8 @@ class Scheduler:
             raise Failed("stale_input", f"{paths} is missing or stale")
         if planner.end_value is None and isinstance(before := image.last("plan"), dict):
             planner.end_value = finite(before.get("end_value"))
-        buy, sell, pv, clearness = (self._series(name, image, now) for name in ("buy", "sell", "pv", "clearness"))
+        buy, sell = (self._prices(side, image, now) for side in SIDES)
+        pv, clearness = (self._series(name, image, now) for name in ("pv", "clearness"))
         pv = np.where(np.isnan(pv), clearness / 100 * planner.forecaster.clear(now, now + HORIZON), pv / 1000)
         stored = (soc or 0) / 100 * sum(one.capacity for one in batteries)
         problem = replace(
@@ -71,6 +73,20 @@ class Scheduler:
                 problem, demand_charge=self._settings.demand_charge, peak=np.nan_to_num(imports).max(initial=0)
             )
         return self._value(problem, planner.solve(problem), wall)
+
+    def _prices(self, side: Side, image: Image, now: int) -> Array:
+        """The house's tariffs, and before them the agent's own prices.
+
+        A recorded price has no future. The agent's own path provides that, or else the forecast does.
+        """
+        zone = self._site.zone
+        prices = self._series(side, image, now)
+        for first, end, price in stretches(self._site.tariffs.timeline(side, zone), now, now + HORIZON):
+            if price.fixed is not None:
+                prices[first - now : end - now] = price.by_quarter(first, end, zone)
+            elif price.recorded and side not in self._settings.paths:
+                prices[first - now : end - now] = np.nan
+        return prices
 
     def _series(self, name: str, image: Image, now: int) -> Array:
         if timetable := self._settings.timetables.get(name):

@@ -20,7 +20,7 @@ from kvnode.model.device_model.types import words_of
 from kvnode.model.points import Points
 from kvnode.model.units import scale_between
 
-SITE: Final = ("accounts", "meters")
+SITE_METERS: Final = ("accounts", "meters")
 """Below its ``dest``, an energy manager says here what it measures. The family may not read its configuration."""
 _HELPERS: Final = ("home", "helpers")
 _NO_MEASUREMENT: Final = re.compile(
@@ -81,7 +81,7 @@ class SiteMeters:
     prices: Mapping[Side, float | Path]
 
     def value(self) -> dict[str, Any]:
-        """Return the entry at :data:`SITE`."""
+        """Return the entry at :data:`SITE_METERS`."""
         meters = {name: {"power": path, "role": role.value} for name, (path, role) in self.roles.items()}
         return {"meters": meters, "cars": list(self.cars), "currency": self.currency, **self.prices}
 

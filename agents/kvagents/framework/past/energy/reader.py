@@ -14,7 +14,7 @@ import msgspec
 
 from kvagents.framework.past.client import Past
 from kvagents.framework.past.energy.bill import Amount, Lines, Row, booked, fees_of, rows_of, sides_of, wanted_next
-from kvagents.framework.past.energy.meters import SITE, Meter, SiteMeters, find_meters, sites_in
+from kvagents.framework.past.energy.meters import SITE_METERS, Meter, SiteMeters, find_meters, sites_in
 from kvagents.framework.past.energy.settings import SETTINGS, Role, Settings, read_settings, tariff_value
 from kvagents.framework.past.energy.sums import MOST_PERIODS, Meaning, Query, Sums, sums_of
 from kvagents.framework.past.energy.tariff import SIDES, Price, Recorded, Side, Timeline
@@ -27,7 +27,6 @@ from kvnode.client.house import house_locale
 from kvnode.client.points import load_subtree, visible
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
-from kvnode.data.system.local_zone import local_zone
 from kvnode.model.device_model import Devices, find_devices
 from kvnode.model.kinds import COUNTER, GAUGE
 from kvnode.model.locale import Locale
@@ -107,13 +106,12 @@ async def read_house(kv: Client, site: Path | None = None, known: tuple[Points, 
     dest = site or next(iter(sites), None)
     of_site = None
     if dest is not None:
-        stated = await visible(kv, dest / SITE)
+        stated = await visible(kv, dest / SITE_METERS)
         of_site = SiteMeters.from_value(stated and stated.value)
     meters = find_meters(devices, points, settings, of_site)
     if of_site is not None and dest != sites[0]:  # the house's other meters are in the bill of its first site
         meters = meters[: len(of_site.roles)]
-    currency = of_site.currency if of_site is not None and not settings.tariffs.all else None
-    currency = currency or settings.currency or (await house_locale(kv) or Locale()).currency
+    currency = (of_site and of_site.currency) or settings.currency or (await house_locale(kv) or Locale()).currency
     parts = (part for device in devices.values() for part in device.parts)
     prices = [part.path for part in parts if scale_between((part.point.unit or "").partition("/")[2], "kWh")]
     return House(settings, meters, currency, prices, sites, dest, of_site)
@@ -195,7 +193,7 @@ async def _read_lines(kv: Client, past: Past, house: House, parts: _Parts) -> Li
     meters = [meter for meter in house.meters if meter.role is not Role.IGNORED]
     sides = {path: pair for meter in meters for path, pair in sides_of(meter).items()}
     prices = {side: house.prices(side, parts.zone) for side in SIDES}
-    query = Query(parts.quarters, getattr(parts.zone, "key", None) or local_zone(), prices, sides)
+    query = Query(parts.quarters, getattr(parts.zone, "key", None), prices, sides)
     read = partial(_read_sums, past, _NodeHistory(kv, query, parts.now), query)
     first = [path for meter in meters for path in (*meter.counter, *meter.counter_out) or meter.paths]
     sums = await read(first)

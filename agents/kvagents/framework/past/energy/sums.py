@@ -17,18 +17,16 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from kvagents.framework.past import wire
-from kvagents.framework.past.energy.tariff import QUARTER_S, SIDES, Price, Recorded, Side, Timeline, stretches
+from kvagents.framework.past.energy.tariff import QUARTER_S, SIDES, Price, Recorded, Side, Timeline, per_kwh, stretches
 from kvagents.framework.past.flows import PAGE, QUARTER, QUARTERS, Flows, kwh_per_unit
 from kvagents.framework.past.track import SECOND
 from kvnode.core.path import Path
-from kvnode.model.units import scale_between
 
 MOST_PERIODS: Final = 10_000
 LAST_QUARTER: Final = 10_000_000
 """In the year 2255."""
 _PRECISION: Final = 1e8
 """Recorded prices are rounded to its inverse, or the noise of running totals would look like changes."""
-_CENTS: Final = frozenset({"c", "ct", "cent", "cents", "¢", "p", "rp", "öre", "øre"})
 
 Pages = Callable[[Sequence[Path], int], Awaitable[Mapping[Path, Flows]]]
 """Loads one page of several series. Those of which nothing is known there may be missing."""
@@ -240,7 +238,7 @@ class _Pricing:
             return [None] * (end - first)
         positive, negative, covered_s = (totals[at : at + end - first + 1] for totals in flows)
         totals = list(map(sub, positive, negative)) if negative[-1] != negative[0] else positive
-        scale = _per_kwh(self._meanings[path].unit) * 3600 * _PRECISION
+        scale = per_kwh(self._meanings[path].unit) * 3600 * _PRECISION
         if covered_s[-1] - covered_s[0] == (end - first) * QUARTER_S:
             scale /= QUARTER_S
             return [((after - before) * scale + 0.5) // 1 / _PRECISION for before, after in pairwise(totals)]
@@ -252,9 +250,3 @@ def _filled(prices: Prices | None, others: Prices) -> Prices:
     if prices is None or prices.count(None) == len(prices):
         return others
     return [other if price is None else price for price, other in zip(prices, others, strict=True)]
-
-
-def _per_kwh(unit: str | None) -> float:
-    """Return the factor that turns a price in a unit such as EUR/MWh or ct/kWh into one for a kWh."""
-    money, _, energy = (unit or "").partition("/")
-    return (0.01 if money.strip().lower() in _CENTS else 1) * (scale_between("kWh", energy.strip()) or 1)

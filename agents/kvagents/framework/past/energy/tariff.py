@@ -16,15 +16,23 @@ import msgspec
 
 from kvagents.framework.past.flows import QUARTER
 from kvagents.framework.past.track import SECOND, micros
+from kvnode.model.units import scale_between
 
 QUARTER_S: Final = QUARTER // SECOND
 QUARTERS_A_DAY: Final = 96
 QUARTERS_A_WEEK: Final = 7 * QUARTERS_A_DAY
 _THURSDAY: Final = 3 * QUARTERS_A_DAY
 """The place in the week at which 1970 began."""
+_CENTS: Final = frozenset({"c", "ct", "cent", "cents", "¢", "p", "rp", "öre", "øre"})
 
 Side = Literal["buy", "sell"]
 SIDES: Final[tuple[Side, Side]] = ("buy", "sell")
+
+
+def per_kwh(unit: str | None) -> float:
+    """Return the factor that turns a price in a unit such as EUR/MWh or ct/kWh into one for a kWh."""
+    money, _, energy = (unit or "").partition("/")
+    return (0.01 if money.strip().lower() in _CENTS else 1) * (scale_between("kWh", energy.strip()) or 1)
 
 
 class Rate(msgspec.Struct, frozen=True):
@@ -134,15 +142,15 @@ class Tariffs:
         stated = [(tariff.first_quarter(zone), price) for tariff in self.all if (price := tariff.price(side))]
         return [(0, before or Price()), *stated]
 
-    def by_quarter(self, side: Side, first: int, end: int, zone: tzinfo | None) -> list[float | None]:
-        """Return the price that is set for each quarter hour: None before the first tariff, and for a recorded one."""
-        parts = stretches(self.timeline(side, zone), first, end)
-        return [value for start, until, price in parts for value in price.by_quarter(start, until, zone)]
+    def price_at(self, side: Side, quarter: int, zone: tzinfo | None) -> Price | None:
+        """Return the price that is in force in a quarter hour since 1970, or None if no tariff states one yet."""
+        begun = (tariff for tariff in reversed(self.all) if tariff.first_quarter(zone) <= quarter)
+        return next(filter(None, (tariff.price(side) for tariff in begun)), None)
 
-    def recorded_at(self, side: Side) -> str | None:
-        """Return the path of the latest tariff that takes this price from one."""
-        prices = (tariff.price(side) for tariff in reversed(self.all))
-        return next((price.recorded[0].path for price in prices if price and price.recorded), None)
+    def recorded(self) -> list[str]:
+        """Return the paths from which tariffs take their prices."""
+        prices = (price for tariff in self.all for price in (tariff.buy, tariff.sell) if price)
+        return [series.path for price in prices for series in price.recorded]
 
     def monthly_fee(self, day: date) -> float:
         """Return the fee that is in force on a day."""
