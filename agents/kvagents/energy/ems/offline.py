@@ -20,9 +20,10 @@ from kvagents.energy.simulated.plant import CAR_KWH, Plant
 from kvagents.energy.simulated.run import Simulation
 from kvagents.energy.simulated.scenario import CAR, HISTORY_DAYS, Scenario, home_site
 from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
-from kvagents.framework import Config, checker_for, plan_bindings
+from kvagents.framework import Config, checker_for, plan_bindings, value_at
 from kvagents.framework.cli.console import Console, failures_as, only_with, usage_errors
 from kvagents.framework.past import Past
+from kvagents.framework.past.energy.settings import SETTINGS
 from kvnode.data.system.extras import install_command
 from kvnode.data.text.plural import counted
 
@@ -129,9 +130,8 @@ async def _recorded(console: Console, name: str, days: int) -> Backtest:
     async with console.session() as session:
         site = await site_of(session, name)
         sites = await entries_of(session, "ems")
-        configs = (
-            Config(path, {path: value}, sites) for path, value in (await entries_of(session, "schedule")).items()
-        )
+        tree = {**sites, SETTINGS: await value_at(session.client, SETTINGS)}
+        configs = (Config(path, {path: value}, tree) for path, value in (await entries_of(session, "schedule")).items())
         plans = (plan_bindings(config, checker_for("agent-schedule"), read_settings) for config in configs)
         places = [
             settings.place for plan in plans for settings in plan.bindings.values() if settings.site.dest == site.dest
