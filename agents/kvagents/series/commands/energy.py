@@ -66,7 +66,7 @@ async def energy(console: Console, *, period: str, by: By | None, site: Path | N
 
 
 def _lines(row: Row) -> Iterator[tuple[str, str | None, Amount]]:
-    yield from ((name, None, amount) for name, amount in row.flows.items() if name != "unexplained")
+    yield from ((name, None, amount) for name, amount in row.flows.items() if name not in ("metered", "unexplained"))
     yield from (("consumer", path, amount) for path, amount in row.consumers.items())
     if "unexplained" in row.flows:
         yield "unexplained", None, row.flows["unexplained"]

@@ -4,7 +4,8 @@ Import and feed-in are never set off against each other, since each has its own 
 amount holds what was measured, and says for how long nothing was.
 
     consumption = import + production + discharge - feed-in - charge
-    unexplained = consumption - the consumers
+    metered     = all consumers
+    unexplained = consumption - metered
     balance     = the cost of import + the monthly fee - the earnings of feed-in
 """
 
@@ -290,6 +291,8 @@ def _row(
             shown["unexplained"] = _shown(_unexplained(consumption, list(consumers.values())), has_price=False)
         if "production" in flows and consumption.kwh is not None and consumption.kwh > 0:
             self_sufficiency = round(max(1 - (bought.kwh or 0) / consumption.kwh, 0), DIGITS)
+    if consumers:
+        shown["metered"] = _shown(added(list(consumers.values()), side_by_side=True), has_price=True)
     balance = None
     if bought.money is not None:
         balance = round(bought.money + fee - (shown.get("feed_in", Amount()).money or 0), DIGITS)
