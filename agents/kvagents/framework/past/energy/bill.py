@@ -33,6 +33,8 @@ _ACCOUNTS: Final = dict(zip(FLOWS, ("import", "export", "pv", "charge", "dischar
 """The names of the flows in an energy manager's books."""
 _NOISE: Final = 0.02
 """Up to this share of the import, a feed-in does not show that the house has a source without a meter."""
+_LEEWAY_S: Final = 3600
+"""A counter whose record begins less than this after a period does is used for that period."""
 _SIDES: Final[Mapping[Role, tuple[Side | None, Side | None]]] = {
     Role.GRID: ("buy", "sell"),
     Role.CONSUMER: ("buy", None),
@@ -84,9 +86,16 @@ def is_recorded(paths: Sequence[Path], sums: Mapping[Path, Sums]) -> bool:
     return any(any(sums[path].covered_s) or any(sums[path].forward.kwh) for path in paths if path in sums)
 
 
-def wanted_next(meter: Meter, sums: Mapping[Path, Sums]) -> tuple[Path, ...]:
+def late_counters(meters: Iterable[Meter], sums: Mapping[Path, Sums]) -> list[Path]:
+    """Return the counters of the grid and the sun that lack the beginning of the first period, and have a power too."""
+    main = (meter for meter in meters if meter.role in (Role.GRID, Role.SOLAR) and meter.power)
+    counters = (path for meter in main for path in (*meter.counter, *meter.counter_out))
+    return [path for path in counters if is_recorded([path], sums) and sums[path].missing_s[0]]
+
+
+def wanted_next(meter: Meter, sums: Mapping[Path, Sums], young: Mapping[Path, int]) -> tuple[Path, ...]:
     """Return the powers that a meter needs, given the `sums` of its counters. A counter is exact, so it comes first."""
-    if meter.role is Role.BATTERY or not is_recorded(meter.counter, sums):
+    if meter.role is Role.BATTERY or not is_recorded(meter.counter, sums) or young.keys() & meter.paths:
         return (*meter.power, *meter.power_out)
     if meter.role is Role.CONSUMER or is_recorded(meter.counter_out, sums):
         return ()
@@ -135,9 +144,16 @@ def added(amounts: Sequence[Amount], *, side_by_side: bool) -> Amount:
 
 
 class Lines:
-    """The flows and the consumers of a house in each period. `passed_s` is the time of each that has passed."""
+    """The flows and the consumers of a house in each period.
 
-    def __init__(self, meters: Iterable[Meter], sums: Mapping[Path, Sums], passed_s: Sequence[int]) -> None:
+    `passed_s` is the time of each that has passed. `young` has the counters whose record begins within the
+    periods, each with the seconds until then.
+    """
+
+    def __init__(
+        self, meters: Iterable[Meter], sums: Mapping[Path, Sums], passed_s: Sequence[int], young: Mapping[Path, int]
+    ) -> None:
+        self._young: Final = young
         self._sums: Final = sums
         self._passed_s: Final = passed_s
         self._accounts: Final[dict[str, str]] = {}
@@ -165,16 +181,30 @@ class Lines:
         return {"discharge": self._line(meter.counter_out), "charge": self._line(meter.counter)}
 
     def _inward(self, meter: Meter) -> Line:
-        return self._line(meter.counter if is_recorded(meter.counter, self._sums) else meter.power)
+        return self._counted(meter.counter, meter.power, backward=False)
 
     def _outward(self, meter: Meter) -> Line | None:
-        if is_recorded(meter.counter_out, self._sums):
-            return self._line(meter.counter_out)
-        if meter.power_out:
-            return self._line(meter.power_out)
-        if is_recorded(meter.power, self._sums):
-            return self._line(meter.power, backward=True)
-        return self._line(meter.counter_out) if meter.counter_out else None
+        if not (meter.counter_out or meter.power_out or is_recorded(meter.power, self._sums)):
+            return None
+        return self._counted(meter.counter_out, meter.power_out or meter.power, backward=not meter.power_out)
+
+    def _counted(self, counters: Sequence[Path], powers: Sequence[Path], *, backward: bool) -> Line:
+        """Return the line of the counters. The powers stand in until the record of those begins.
+
+        They do not fill later gaps, because a counter makes up for these with its next reading.
+        """
+        if not is_recorded(counters, self._sums):
+            return self._line(powers, backward=backward)
+        line = self._line(counters)
+        if all(path in self._young for path in counters):
+            late_s = min(self._young[path] for path in counters)
+            for at, stand_in in enumerate(self._line(powers, backward=backward)):
+                if late_s <= 0 or (line[at].kwh is not None and late_s < _LEEWAY_S):
+                    break
+                late_s = 0 if line[at].kwh is not None else late_s - self._passed_s[at]
+                if stand_in.missing_s < line[at].missing_s:
+                    line[at] = stand_in
+        return line
 
     def _line(self, paths: Sequence[Path], *, backward: bool = False) -> Line:
         return _line(paths, self._sums, self._passed_s, backward=backward)

@@ -258,7 +258,7 @@ def _guessed_role(device: Device, parts: Iterable[Part], points: Points) -> Role
     scripted = [part for part in parts if _is_power(part) and part.path not in points.computed]
     if not provided and not scripted:
         return Role.IGNORED
-    if device.main is not None and device.main.point.kind_name in ("switch", "light"):
+    if device.type.name in ("switch", "plug", "light"):
         return Role.CONSUMER
     part = (provided or scripted)[0]
     if _WHOLE_HOUSE.intersection(part.path[:-1]):

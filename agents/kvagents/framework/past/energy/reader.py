@@ -12,8 +12,19 @@ from typing import Any, Final
 
 import msgspec
 
+from kvagents.framework.past import wire
 from kvagents.framework.past.client import Past
-from kvagents.framework.past.energy.bill import Amount, Lines, Row, booked, fees_of, rows_of, sides_of, wanted_next
+from kvagents.framework.past.energy.bill import (
+    Amount,
+    Lines,
+    Row,
+    booked,
+    fees_of,
+    late_counters,
+    rows_of,
+    sides_of,
+    wanted_next,
+)
 from kvagents.framework.past.energy.meters import SITE_METERS, Meter, SiteMeters, find_meters, sites_in
 from kvagents.framework.past.energy.settings import SETTINGS, Role, Settings, read_settings, tariff_value
 from kvagents.framework.past.energy.sums import MOST_PERIODS, Meaning, Query, Sums, sums_of
@@ -197,13 +208,31 @@ async def _read_lines(kv: Client, past: Past, house: House, parts: _Parts) -> Li
     read = partial(_read_sums, past, _NodeHistory(kv, query, parts.now), query)
     first = [path for meter in meters for path in (*meter.counter, *meter.counter_out) or meter.paths]
     sums = await read(first)
-    sums |= await read([path for meter in meters for path in wanted_next(meter, sums) if path not in first])
-    lines = Lines(meters, sums, parts.passed_s())
+    young = await _young(past, late_counters(meters, sums), parts)
+    sums |= await read([path for meter in meters for path in wanted_next(meter, sums, young) if path not in first])
+    lines = Lines(meters, sums, parts.passed_s(), young)
     if house.dest is not None and parts.by != "hour":
         for at in lines.before_the_record():
             if accounts := await _read_books(kv, house.dest, parts, at):
                 lines.take_books(at, accounts)
     return lines
+
+
+async def _young(past: Past, paths: Sequence[Path], parts: _Parts) -> dict[Path, int]:
+    """Return the paths whose record begins within the period, each with the seconds until then."""
+    if not paths:
+        return {}
+    start = parts.edges[0]
+
+    def read(reply: Mapping[str, Any]) -> int:
+        return min(wire.to_track(reply).times, default=start)
+
+    async def of_node(path: Path) -> int:
+        return start
+
+    arguments = {"start": start, "end": parts.edges[-1], "most": 1, "held": True}
+    begins = await past.each("tracks", paths, arguments, read, of_node)
+    return {path: (begin - start) // SECOND for path, begin in begins.items() if begin > start}
 
 
 async def _read_books(kv: Client, dest: Path, parts: _Parts, at: int) -> dict[str, Amount]:
