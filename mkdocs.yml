@@ -125,6 +125,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Add a host to a house: how-to/add-a-host.md
           - Run a trial: how-to/trial.md
           - Reach it from outside: how-to/from-outside.md
+          - See what your energy costs: how-to/energy-bill.md
           - Manage a Modbus inverter: how-to/energy-modbus.md
           - Manage a Victron system: how-to/energy-victron.md
           - Control a boiler: how-to/heating.md

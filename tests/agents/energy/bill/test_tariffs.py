@@ -9,7 +9,7 @@ import pytest
 from kvagents.energy.ems.controller import SiteController
 from kvagents.energy.schedule.agent import Schedule
 from kvagents.energy.schedule.scheduler import Scheduler
-from kvagents.energy.simulated.scenario import PLACE, ROOT, ZONE, home_entries
+from kvagents.energy.simulated.scenario import PLACE, ZONE, home_entries
 from kvagents.energy.site import read_site
 from kvagents.energy.times import moment
 from kvagents.framework import Config
@@ -20,7 +20,8 @@ from kvnode.model.sources import Source
 from tests.agents.energy.home import NOW, plan
 
 NIGHT = {"from": "22:30", "to": "06:00", "price": 0.2149}
-SITE = {Path.parse(str(path)): value for path, value in home_entries().items()}
+SITE = {Path.parse(path): value for path, value in home_entries().items()}
+ROOT = next(iter(SITE))
 TOMORROW = date.fromordinal(moment(NOW).astimezone(ZoneInfo(ZONE)).toordinal() + 1)
 
 
