@@ -281,7 +281,7 @@ class Site:
         """What the bill needs to know of the site."""
         roles = {part.name: (part.paths["power"], ROLES[type(part)]) for part in self.parts if type(part) in ROLES}
         prices = {side: self.prices[side] for side in SIDES if side in self.prices}
-        return SiteMeters(roles, tuple(car.name for car in self.all(Car)), self.currency, prices)
+        return SiteMeters(roles, tuple(car.name for car in self.all(Car)), self.currency, prices, not self.tariffs.all)
 
     def circuits_of(self, part: Car | Load | Circuit) -> list[str]:
         """The names of the circuits between a part and the grid. Raises :class:`AttributeProblem`."""

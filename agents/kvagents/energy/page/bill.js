@@ -110,9 +110,13 @@ function tableRow(line, loaded, name = line.title, detail = "") {
   return html`<tr>
     <th scope="row" data-colour=${line.colour || nothing}><span class=${line.colour ? "key" : ""}>${name}</span></th>
     ${figures(line, loaded)}
-    ${detail || remark
-      ? html`<td class="remark small"><span class="quiet">${detail}</span> <span class="gap-note">${remark}</span></td>`
-      : nothing}
+    ${
+      detail || remark
+        ? html`<td class="remark small">
+            <span class="quiet">${detail}</span> <span class="gap-note">${remark}</span>
+          </td>`
+        : nothing
+    }
   </tr>`;
 }
 
@@ -187,7 +191,7 @@ export class BillView {
   draw(loaded) {
     const { bill, earlier } = loaded;
     const { problem, isBehind } = this.#loader;
-    const notices = [problem, ...bill.problems.map(explained)].filter(Boolean);
+    const notices = [problem, ...bill.problems.map((text) => explained(t(text)))].filter(Boolean);
     const comparison = earlier?.isCut
       ? t("In small print: {period}, up to the same time.", { period: title(earlier.period) })
       : earlier && t("In small print: {period}.", { period: title(earlier.period) });
@@ -299,11 +303,13 @@ export class BillView {
           ${rest ? tableRow(UNEXPLAINED, loaded) : nothing}
         </tfoot>
       </table>
-      ${isTooMuch
-        ? html`<p class="quiet small">
-            ${t("The devices add up to more than the house. If one meter includes another, leave it out under Meters.")}
-          </p>`
-        : nothing}
+      ${
+        isTooMuch
+          ? html`<p class="quiet small">
+              ${t("The devices add up to more than the house. If one meter includes another, leave it out under Meters.")}
+            </p>`
+          : nothing
+      }
       ${hasSun ? html`<p class="quiet small">${t("At the price of power from the grid, also while the sun shines.")}</p>` : nothing}
       ${recorded.length || IMPORT.of(total) ? nothing : this.#footnote(bill, [])}
     </section>`;

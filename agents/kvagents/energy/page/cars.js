@@ -30,7 +30,9 @@ const valueOf = (event) => /** @type {HTMLInputElement} */ (event.target).value;
 export function carCard(name, { car, reason }) {
   const mayNot = (/** @type {string} */ key) => !may("write", `${car.at}.${key}`);
   const give = (/** @type {string} */ key, /** @type {string | number} */ value) =>
-    perform(`${car.at}.${key} ${value}`, () => ask(`commands/${place(`${car.at}.${key}`)}`, { method: "POST", body: value }));
+    perform(`${car.at}.${key} ${value}`, () =>
+      ask(`commands/${place(`${car.at}.${key}`)}`, { method: "POST", body: value }),
+    );
   /** A field that was refused shows the stored value again. @type {(event: Event, key: string, value: string | number, stored: string) => Promise<void>} */
   const enter = async ({ target }, key, value, stored) => {
     if (!(await give(key, value))) /** @type {HTMLInputElement} */ (target).value = stored;
@@ -49,10 +51,17 @@ export function carCard(name, { car, reason }) {
   const departure = /^\d\d:\d\d$/.test(setting("by")) ? setting("by") : deadline;
   const onDeparture = (/** @type {Event} */ event) => valueOf(event) && enter(event, "by", valueOf(event), departure);
   const figure = (/** @type {string} */ label, /** @type {string | false} */ text) =>
-    text ? html`<div><dt>${label}</dt><dd>${text}</dd></div>` : nothing;
+    text
+      ? html`<div>
+          <dt>${label}</dt>
+          <dd>${text}</dd>
+        </div>`
+      : nothing;
   const modeButton = (/** @type {[string, string]} */ [mode, label]) =>
     html`<button aria-pressed=${mode === setting("mode")} @click=${() => give("mode", mode)}>${t(label)}</button>`;
-  const plug = html`<span class="tag ${car.connected ? "good" : ""}">${car.connected ? t("plugged in") : t("not plugged in")}</span>`;
+  const plug = html`<span class="tag ${car.connected ? "good" : ""}"
+    >${car.connected ? t("plugged in") : t("not plugged in")}</span
+  >`;
   return html`<section class="card car" aria-label=${name}>
     <h2>${icon("car")}${title([name])}${typeof car.connected === "boolean" ? plug : nothing}</h2>
     <dl class="figures">
@@ -61,9 +70,13 @@ export function carCard(name, { car, reason }) {
       ${figure(t("Charged"), typeof car.charged === "number" && `${number(car.charged, 1)} kWh`)}
     </dl>
     <p class="quiet small">${reason}</p>
-    ${mayNot("mode")
-      ? html`<p>${t("Mode")}: <b>${t(MODES[setting("mode")] ?? setting("mode"))}</b></p>`
-      : html`<div class="actions modes" role="group" aria-label=${t("Mode")}>${Object.entries(MODES).map(modeButton)}</div>`}
+    ${
+      mayNot("mode")
+        ? html`<p>${t("Mode")}: <b>${t(MODES[setting("mode")] ?? setting("mode"))}</b></p>`
+        : html`<div class="actions modes" role="group" aria-label=${t("Mode")}>
+            ${Object.entries(MODES).map(modeButton)}
+          </div>`
+    }
     <div class="settings">
       ${share("max_soc", t("Charge limit"))}
       <label class="field">
@@ -80,7 +93,11 @@ function sessionRow({ car, start, end, energy, solar = 0, cost = 0, currency }) 
   const day = formatted(start, locale, { weekday: "short", day: "numeric", month: "short" });
   const share = t("{share} % solar", { share: number((100 * solar) / energy, 0) });
   return html`<tr>
-    <td>${day}, ${clock(start)} – ${end ? clock(plain(end)) : t("now")}<br /><span class="quiet small">${title([car])}</span></td>
+    <td>
+      ${day}, ${clock(start)} – ${end ? clock(plain(end)) : t("now")}<br /><span class="quiet small"
+        >${title([car])}</span
+      >
+    </td>
     <td class="number"><b>${number(energy, 1)} kWh</b><br /><span class="quiet small">${share}</span></td>
     <td class="number">${money(cost, currency)}</td>
   </tr>`;
@@ -95,13 +112,21 @@ export class Sessions {
   draw(dest, cars) {
     /** @type {Entry[]} */
     const all = cars.flatMap((car) =>
-      this.#recent(`${dest}.sessions.${escape(car)}`).map(({ value }) => ({ ...value, car, start: Date.parse(plain(value?.start)) })),
+      this.#recent(`${dest}.sessions.${escape(car)}`).map(({ value }) => ({
+        ...value,
+        car,
+        start: Date.parse(plain(value?.start)),
+      })),
     );
     const shown = all.filter(({ start, energy }) => start && energy > 0).sort((a, b) => b.start - a.start);
     if (!shown.length) return nothing;
     return html`<section class="card sessions">
       <h2>${t("Charging sessions")}</h2>
-      <table><tbody>${shown.slice(0, MOST_SESSIONS).map(sessionRow)}</tbody></table>
+      <table>
+        <tbody>
+          ${shown.slice(0, MOST_SESSIONS).map(sessionRow)}
+        </tbody>
+      </table>
     </section>`;
   }
 

@@ -39,7 +39,11 @@ function labelOf({ by, rows }, { start }) {
   if (by === "hour") return clock(start).replace(/:00(?=\s)/, "");
   if (by === "day" && rows.length <= 7) return formatted(start, locale, { weekday: "short" });
   if (by === "day" && rows.length > 31) return formatted(start, locale, { day: "numeric", month: "numeric" });
-  return formatted(start, locale, by === "month" && rows.length > 12 ? { ...LABELS.month, year: "2-digit" } : LABELS[by]);
+  return formatted(
+    start,
+    locale,
+    by === "month" && rows.length > 12 ? { ...LABELS.month, year: "2-digit" } : LABELS[by],
+  );
 }
 
 /** Return the height of a bar above the line, or with `sign` -1 its depth. @type {(view: View, row: Row, sign?: number) => number} */
@@ -127,7 +131,9 @@ export class Chart {
       if (!value && !gap) return nothing;
       return html`<li data-colour=${layer.colour}>
         <span class="key">${layer.title}</span>
-        <span>${gap ? html`<span class="gap-note small">${gap}</span>` : nothing} ${value ? view.written(value) : ""}</span>
+        <span
+          >${gap ? html`<span class="gap-note small">${gap}</span>` : nothing} ${value ? view.written(value) : ""}</span
+        >
       </li>`;
     };
     const open = () => choose({ period: row.period });

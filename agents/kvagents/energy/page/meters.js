@@ -102,13 +102,15 @@ export function metersCard(bill, asksForGrid) {
   return html`<section class="card meters" aria-label=${t("Meters")}>
     <h2>${t("Meters")}</h2>
     ${asksForGrid ? gridQuestion(bill) : nothing}
-    ${others.length
-      ? html`<details>
-          <summary>${t("What the other meters measure")}</summary>
-          <ul>
-            ${others.map(item)}
-          </ul>
-        </details>`
-      : nothing}
+    ${
+      others.length
+        ? html`<details>
+            <summary>${t("What the other meters measure")}</summary>
+            <ul>
+              ${others.map(item)}
+            </ul>
+          </details>`
+        : nothing
+    }
   </section>`;
 }

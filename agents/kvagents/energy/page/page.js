@@ -62,10 +62,15 @@ export default function energy() {
     const { dest } = site;
     const why = state.whole(`${dest}.why`);
     const cars = carsOf(why);
-    const silent = html`<p class="notice">${t("No decision in the last 30 seconds. Check that the ems agent is running.")}</p>`;
+    const silent = html`<p class="notice">
+      ${t("No decision in the last 30 seconds. Check that the ems agent is running.")}
+    </p>`;
     const present = isLive(why) ? html`${siteFlow(why)}${cars.map(([name, part]) => carCard(name, part))}` : silent;
     return html`${siteChoice(site)} ${state.isComplete ? present : nothing} ${bill}
-    ${sessions.draw(dest, cars.map(([name]) => name))}
+    ${sessions.draw(
+      dest,
+      cars.map(([name]) => name),
+    )}
     ${isLive(why) ? whyCard(dest, why, state.whole(`${dest}.mode`) ?? "auto") : nothing}
     ${state.isComplete ? planCard(state.whole(`${dest}.plan`), why?.currency) : nothing}`;
   }
@@ -77,9 +82,11 @@ export default function energy() {
     const hasFigures = bill.meters.some(({ role }) => role !== "ignored") || !!bill.total.flows.import;
     const figures = hasFigures ? view.draw(loaded) : nothing;
     if (site) return html`${withSite(site, figures)} ${tariffCard(bill)} ${metersCard(bill, false)}`;
-    if (!bill.meters.length) return html`<p class="card">${t("No site is configured, and no device measures power.")}</p>`;
+    if (!bill.meters.length)
+      return html`<p class="card">${t("No site is configured, and no device measures power.")}</p>`;
     const assumed = bill.meters.find((meter) => meter.is_assumed);
-    const question = assumed && may("write", SETTINGS) ? html`<section class="card">${gridQuestion(bill)}</section>` : nothing;
+    const question =
+      assumed && may("write", SETTINGS) ? html`<section class="card">${gridQuestion(bill)}</section>` : nothing;
     const assumption = assumed && t("This assumes that {name} measures the whole house.", { name: nameOf(assumed) });
     return html`${question} ${assumption ? html`<p class="notice">${assumption}</p>` : nothing} ${presentFlow(bill)}
     ${figures} ${tariffCard(bill)} ${metersCard(bill, !assumed)}`;
@@ -103,11 +110,17 @@ export default function energy() {
       const ofSite = dest ? ["why", "plan", "mode"].map((name) => `${dest}.${name}`) : [];
       state.follow(ofSite.map(pattern));
       const counted = loader.shown?.bill.meters.filter(({ role }) => role !== "ignored") ?? [];
-      powers.follow(counted.flatMap((meter) => meter.power).slice(0, MOST_WATCHED).map(pattern));
+      powers.follow(
+        counted
+          .flatMap((meter) => meter.power)
+          .slice(0, MOST_WATCHED)
+          .map(pattern),
+      );
       carSettings.follow(carsOf(state.whole(`${dest}.why`)).map(([, { car }]) => `${pattern(car.at)}.+`));
     },
     draw() {
-      if (config?.isComplete && (house?.isComplete || house?.problem)) loader.update([live.get(SETTINGS), house.devices]);
+      if (config?.isComplete && (house?.isComplete || house?.problem))
+        loader.update([live.get(SETTINGS), house.devices]);
       const waiting = loader.problem ? html`<p class="notice">${loader.problem}</p>` : nothing;
       return html`<div class="stack">
         <div class="page-head"><h1>${t("Energy")}</h1></div>

@@ -15,7 +15,12 @@ import { IDLE_W, houseFlow } from "./flow.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
 /** @type {Record<string, string>} */
-const ACTIONS = { charge: "Charge from the grid", sell: "Sell from the battery", hold: "Hold the charge", feed: "Feed in first" };
+const ACTIONS = {
+  charge: "Charge from the grid",
+  sell: "Sell from the battery",
+  hold: "Hold the charge",
+  feed: "Feed in first",
+};
 const BATTERY_STATES = ["driving", "released", "blocked"];
 const STALE_MS = 30_000;
 const HOUR_MS = 3600_000;
@@ -60,7 +65,9 @@ function modes(dest, current) {
   const path = `${dest}.mode`;
   if (!may("write", path)) return nothing;
   const choose = (/** @type {string} */ mode) =>
-    perform(`${path} ${mode}`, () => ask(`entries/${place(path)}`, { method: "PUT", body: mode, query: { ttl: "1h" } }));
+    perform(`${path} ${mode}`, () =>
+      ask(`entries/${place(path)}`, { method: "PUT", body: mode, query: { ttl: "1h" } }),
+    );
   const button = (/** @type {[string, string]} */ [mode, label]) =>
     html`<button aria-pressed=${mode === current} @click=${() => choose(mode)}>${t(label)}</button>`;
   return html`<div class="actions modes">
@@ -70,16 +77,25 @@ function modes(dest, current) {
 
 /** @type {(name: string, part: Entry) => unknown} */
 function rulesOf(name, part) {
-  const row = (/** @type {Entry} */ rule) => html`<tr class=${rule.rule === part.rule ? "decides" : ""}>
-    <td>${rule.rule}${rule.rule === part.rule ? ` (${t("decides")})` : ""}</td>
-    <td>${t("{low} to {high}", { low: rule.low ?? t("any"), high: rule.high ?? t("any") })}</td>
-    <td>${rule.from ? `${rule.from}, ${t("{age} old", { age: `${rule.age} s` })}` : ""}</td>
-  </tr>`;
+  const row = (/** @type {Entry} */ rule) =>
+    html`<tr class=${rule.rule === part.rule ? "decides" : ""}>
+      <td>${rule.rule}${rule.rule === part.rule ? ` (${t("decides")})` : ""}</td>
+      <td>${t("{low} to {high}", { low: rule.low ?? t("any"), high: rule.high ?? t("any") })}</td>
+      <td>${rule.from ? `${rule.from}, ${t("{age} old", { age: `${rule.age} s` })}` : ""}</td>
+    </tr>`;
   return html`<details>
     <summary>${t("Rules for {name}", { name })}</summary>
     <table>
-      <thead><tr><th>${t("Rule")}</th><th>${t("Allows (W)")}</th><th>${t("Input")}</th></tr></thead>
-      <tbody>${part.rules.map(row)}</tbody>
+      <thead>
+        <tr>
+          <th>${t("Rule")}</th>
+          <th>${t("Allows (W)")}</th>
+          <th>${t("Input")}</th>
+        </tr>
+      </thead>
+      <tbody>
+        ${part.rules.map(row)}
+      </tbody>
     </table>
   </details>`;
 }
@@ -90,21 +106,28 @@ function reason([name, part]) {
   if (part.problem || part.state === "blocked") tone = "bad";
   const words = BATTERY_STATES.includes(part.state) ? batteryFlow : power;
   const decided = "power" in part ? batteryFlow(part.power) : t(part.state);
-  return html`<p><strong>${name}</strong> ${t("Decided")}: <span class="tag ${tone}">${decided}</span> ${part.reason}</p>
+  return html`<p>
+      <strong>${name}</strong> ${t("Decided")}: <span class="tag ${tone}">${decided}</span> ${part.reason}
+    </p>
     ${"measured" in part ? html`<p class="quiet">${t("Measured")}: ${words(part.measured)}</p>` : nothing}
     ${part.rules ? rulesOf(name, part) : nothing}`;
 }
 
 /** @type {(dest: string, why: Entry, mode: string) => unknown} */
 export const whyCard = (dest, why, mode) =>
-  html`<section class="card"><h2>${t("Why")}</h2>${Object.entries(why.parts).map(reason)}${modes(dest, mode)}</section>`;
+  html`<section class="card">
+    <h2>${t("Why")}</h2>
+    ${Object.entries(why.parts).map(reason)}${modes(dest, mode)}
+  </section>`;
 
 /** Return the stretches in which the plan leaves self-consumption or runs a consumer. @param {Entry[]} slots */
 function stretches(slots) {
   /** @type {{text: string, start: number, end: number}[]} */
   const found = [];
   for (const { action, grid, loads, step, start: time } of slots) {
-    const texts = Object.keys(loads).filter((name) => loads[name] > 0).map((name) => t("Run {name}", { name }));
+    const texts = Object.keys(loads)
+      .filter((name) => loads[name] > 0)
+      .map((name) => t("Run {name}", { name }));
     const changesNothing = (action === "hold" && grid <= 0) || (action === "feed" && grid >= 0);
     if (action in ACTIONS && !changesNothing) texts.push(t(ACTIONS[action]));
     const start = ms(time);
@@ -122,7 +145,9 @@ function ticks(slots) {
   const start = ms(slots[0].start);
   const fullHour = instantOf(`${localTime(start).slice(0, 13)}:00`).getTime();
   const hours = Array.from({ length: SPAN_MS / HOUR_MS }, (_, at) => fullHour + (at + 1) * HOUR_MS);
-  return hours.filter((time) => hourOf(time) % TICK_HOURS === 0).map((time) => ({ time, x: (100 * (time - start)) / SPAN_MS }));
+  return hours
+    .filter((time) => hourOf(time) % TICK_HOURS === 0)
+    .map((time) => ({ time, x: (100 * (time - start)) / SPAN_MS }));
 }
 
 /** @type {(slots: Entry[], key: string, label: string, text: (value: number) => string) => unknown} */
@@ -166,8 +191,14 @@ function outlook(plan, currency) {
     <p>${t("The next two days cost {cost}, against {other} with self-consumption alone.", costs)}</p>
     ${strip(slots, "buy", "Price per kWh", price)} ${strip(slots, "pv", "Solar", power)}
     ${strip(slots, "load", "House", power)} ${strip(slots, "soc", "Battery", (soc) => `${Math.round(soc)} %`)}
-    <ul>${stretches(slots).map(item)}</ul>`;
+    <ul>
+      ${stretches(slots).map(item)}
+    </ul>`;
 }
 
 /** @type {(plan: Entry | undefined, currency: string | undefined) => unknown} */
-export const planCard = (plan, currency) => html`<section class="card"><h2>${t("Plan")}</h2>${outlook(plan, currency)}</section>`;
+export const planCard = (plan, currency) =>
+  html`<section class="card">
+    <h2>${t("Plan")}</h2>
+    ${outlook(plan, currency)}
+  </section>`;

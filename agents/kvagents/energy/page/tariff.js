@@ -80,7 +80,9 @@ const amountField = (id, label, value, hint) =>
 async function amountIn(id, label) {
   const currency = entered("currency").trim().toLowerCase();
   const signs = (/** @type {string} */ word) => (word.toLowerCase() === currency ? "" : word);
-  const text = entered(id).replace(/[€$£]|\/\s*kwh/gi, "").replace(/\p{L}+/gu, signs);
+  const text = entered(id)
+    .replace(/[€$£]|\/\s*kwh/gi, "")
+    .replace(/\p{L}+/gu, signs);
   return text.trim() ? understand(text, { type: "number", min: -1e6, max: 1e6, label }) : undefined;
 }
 
@@ -150,10 +152,14 @@ class Rates {
       this.#redraw();
       document.getElementById(`${this.#rows.at(-1)?.id}-price`)?.focus();
     };
-    const rows = repeat(this.#rows, ({ id }) => id, ({ id, rate }) => this.#row(id, rate));
+    const rows = repeat(
+      this.#rows,
+      ({ id }) => id,
+      ({ id, rate }) => this.#row(id, rate),
+    );
     render(
       html`${rows}
-        ${this.#rows.length > 1 ? html`<p class="quiet small">${t("Where rates overlap, the lower one in this list counts.")}</p>` : nothing}
+        ${this.#rows.length > 1 ? html`<p class="quiet small">${t("Where rates overlap, the last one counts.")}</p>` : nothing}
         <p>
           <button type="button" ?disabled=${this.#rows.length >= MOST_RATES} @click=${add}>
             ${icon("add")}${this.#rows.length ? t("Add another rate") : t("Add a night rate")}
@@ -170,7 +176,9 @@ class Rates {
         <label for="${id}-${end}">${label}</label><input id="${id}-${end}" type="time" value=${rate[end]} />
       </div>`;
     const day = (/** @type {string} */ name, /** @type {number} */ at) =>
-      html`<label><input id="${id}-${name}" type="checkbox" ?checked=${rate.days?.includes(name) ?? true} />${dayName(at)}</label>`;
+      html`<label
+        ><input id="${id}-${name}" type="checkbox" ?checked=${rate.days?.includes(name) ?? true} />${dayName(at)}</label
+      >`;
     const remove = () => {
       this.#rows = this.#rows.filter((row) => row.id !== id);
       this.#redraw();
@@ -212,7 +220,7 @@ function editTariff(bill, edited) {
     ${amountField("price", t("Price per kWh"), textOf(start.price), recordedChoices(bill))} ${rates.draw()}
     <div class="pair">
       ${amountField("feed-in", t("Feed-in, for each kWh"), textOf(start.feed_in))}
-      ${amountField("monthly-fee", t("Monthly fee"), textOf(start.monthly_fee))}
+      ${amountField("monthly-fee", t("Fee for each month"), textOf(start.monthly_fee))}
       <div class="field">
         <label for="since">${t("Valid from")}</label>
         <input id="since" type="date" min="1971-01-01" max="2199-12-31" value=${since} />
@@ -241,7 +249,12 @@ function editTariff(bill, edited) {
     const stated = [tariff.price, tariff.feed_in, tariff.monthly_fee].filter((value) => value !== undefined);
     if (!stated.length) throw new Refusal(t("Enter a price."));
     const isTaken = bill.tariffs.some((other) => other !== edited && other.since === tariff.since);
-    const staysOld = edited?.isOld && !tariff.since && !tariff.rates?.length && stated.length === 1 && typeof tariff.price === "number";
+    const staysOld =
+      edited?.isOld &&
+      !tariff.since &&
+      !tariff.rates?.length &&
+      stated.length === 1 &&
+      typeof tariff.price === "number";
     if (edited && isTaken && !staysOld) throw new Refusal(t("Another tariff begins on that date."));
     const currency = entered("currency").trim() || bill.currency;
     const change = (/** @type {Entry} */ entry) => {
@@ -270,21 +283,29 @@ export function tariffCard(bill) {
     const name = tariff.since ? t("From {date}", { date: dateOf(tariff.since) }) : t("From the beginning");
     return html`<li>
       <div><b>${name}</b>${summaryOf(tariff, bill.currency).map((line) => html`<span>${line}</span>`)}</div>
-      ${mayEdit
-        ? html`<button class="icon-only" aria-label="${t("Edit")}: ${name}" @click=${() => editTariff(bill, tariff)}>
-              ${icon("edit")}
-            </button>
-            <button class="icon-only" aria-label="${t("Remove")}: ${name}" @click=${() => removeTariff(tariff)}>
-              ${icon("trash")}
-            </button>`
-        : nothing}
+      ${
+        mayEdit
+          ? html`<button class="icon-only" aria-label="${t("Edit")}: ${name}" @click=${() => editTariff(bill, tariff)}>
+                ${icon("edit")}
+              </button>
+              <button class="icon-only" aria-label="${t("Remove")}: ${name}" @click=${() => removeTariff(tariff)}>
+                ${icon("trash")}
+              </button>`
+          : nothing
+      }
     </li>`;
   };
   const present = inForce(bill.site ? bill.tariffs : listed, today()).price;
   const label = `${t("Price per kWh")}${typeof present === "number" ? `: ${price(present, bill.currency)}` : ""}`;
   return html`<section class="card tariffs" aria-label=${t("Tariff")}>
     <h2>${t("Tariff")}</h2>
-    ${listed.length ? html`<ul>${[...listed].reverse().map(item)}</ul>` : nothing}
+    ${
+      listed.length
+        ? html`<ul>
+            ${[...listed].reverse().map(item)}
+          </ul>`
+        : nothing
+    }
     ${bill.site ? html`<p class="quiet small">${t("From its date on, a tariff replaces the energy manager's prices, also in the plan.")}</p>` : nothing}
     ${mayEdit ? html`<p><button @click=${() => editTariff(bill)}>${icon(listed.length ? "edit" : "add")}${label}</button></p>` : nothing}
   </section>`;

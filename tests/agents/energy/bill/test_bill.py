@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from kvagents.energy.simulated.scenario import home_site
+from kvagents.framework.past.energy import reader
 from kvagents.framework.past.track import micros
 from kvagents.series.commands.common import call
 from tests.agents.energy.bill.records import BERLIN, HOUR
@@ -125,6 +126,15 @@ async def test_a_site_shows_its_own_accounts_for_the_time_before_the_record(reco
         total = (await records.bill(period)).total
         assert (total.balance, total.flows["consumption"].kwh, total.flows["import"].is_booked) == (1, 17, True)
     assert [row.flows["import"].kwh for row in (await records.bill("2025")).rows[3:6]] == [None, 5, 72]
+
+
+async def test_an_energy_manager_that_cannot_read_the_tariffs_is_reported(records, monkeypatch):
+    await site(records)
+    await records.kv.set("web.energy", {"tariffs": [{"price": 0.3}]})
+    monkeypatch.setattr(reader, "_TAKEN_UP", -HOUR)
+    assert (await records.bill("2025-06")).problems == [reader.UNFOLLOWED]
+    await site(records, lacks_tariffs=False)
+    assert (await records.bill("2025-06")).problems == []
 
 
 async def test_a_period_with_too_many_parts_is_refused(records):

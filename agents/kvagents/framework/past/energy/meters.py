@@ -79,11 +79,14 @@ class SiteMeters:
     cars: tuple[str, ...]
     currency: str | None
     prices: Mapping[Side, float | Path]
+    lacks_tariffs: bool = False
+    """True if the energy manager sees no tariffs. One that was set up by release 1.0 may not read them."""
 
     def value(self) -> dict[str, Any]:
         """Return the entry at :data:`SITE_METERS`."""
         meters = {name: {"power": path, "role": role.value} for name, (path, role) in self.roles.items()}
-        return {"meters": meters, "cars": list(self.cars), "currency": self.currency, **self.prices}
+        money = {"currency": self.currency, "lacks_tariffs": self.lacks_tariffs, **self.prices}
+        return {"meters": meters, "cars": list(self.cars), **money}
 
     @classmethod
     def from_value(cls, value: Any) -> Self:
@@ -91,7 +94,7 @@ class SiteMeters:
         try:
             roles = {name: (Path(one["power"]), Role(one["role"])) for name, one in value["meters"].items()}
             prices = {side: value[side] for side in SIDES if isinstance(value.get(side), (int, float, Path))}
-            return cls(roles, tuple(value["cars"]), str(value["currency"]), prices)
+            return cls(roles, tuple(value["cars"]), str(value["currency"]), prices, value["lacks_tariffs"])
         except (TypeError, KeyError, ValueError, AttributeError):
             return cls({}, (), None, {})
 

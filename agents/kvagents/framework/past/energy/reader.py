@@ -37,6 +37,7 @@ from kvnode.client import Client, Refused
 from kvnode.client.house import house_locale
 from kvnode.client.points import load_subtree, visible
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.device_model import Devices, find_devices
 from kvnode.model.kinds import COUNTER, GAUGE
@@ -46,6 +47,9 @@ from kvnode.model.units import scale_between
 
 MOST_AMOUNTS: Final = 200_000
 """The limit on periods times meters."""
+UNFOLLOWED: Final = "The energy manager does not follow the tariffs. If it is running, kv apply lets it read them."
+_TAKEN_UP: Final = timedelta(seconds=20)
+"""An energy manager has followed a change of the tariffs by then."""
 _HOURS: Final[Mapping[By, int]] = {"hour": 1, "day": 24, "week": 168, "month": 672, "year": 8760}
 
 
@@ -119,6 +123,9 @@ async def read_house(kv: Client, site: Path | None = None, known: tuple[Points, 
     if dest is not None:
         stated = await visible(kv, dest / SITE_METERS)
         of_site = SiteMeters.from_value(stated and stated.value)
+        is_settled = entry is not None and SYSTEM.now() - entry.time > _TAKEN_UP
+        if settings.tariffs.all and of_site.lacks_tariffs and is_settled:
+            settings.problems.append(UNFOLLOWED)
     meters = find_meters(devices, points, settings, of_site)
     if of_site is not None and dest != sites[0]:  # the house's other meters are in the bill of its first site
         meters = meters[: len(of_site.roles)]
