@@ -4,8 +4,6 @@ import csv
 import io
 import json
 import re
-import subprocess
-import sys
 from datetime import UTC, datetime
 
 import pytest
@@ -14,14 +12,16 @@ from anyio.from_thread import start_blocking_portal
 from kvagents.web.invitations import FAMILY_RULES
 from kvnode.client import connect
 from kvnode.model.applied import RECORD
+from kvnode.testing.processes import run_kv
 from tests.agents.energy.bill.records import BERLIN, HOUR, Records
 from tests.agents.series.support import running
 from tests.agents.web.adopted import STATUS, device
+from tests.agents.web.conftest import node
 from tests.agents.web.house import button
 from tests.agents.web.users import Admin, at_node
 from tests.support.browser import PHONE, chromium, expect, new_tab, web
 
-__all__ = ["chromium", "web"]
+__all__ = ["chromium", "node", "web"]
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 MAY = datetime(2025, 5, 1, tzinfo=BERLIN)
@@ -38,7 +38,7 @@ SETTINGS = {"price": 0.3, "currency": "EUR"}
 
 
 def grid_watts(hour):
-    """The house draws 500 W in May and 400 W in June, and feeds in 1 kW from 10:00 to 14:00. Three hours are missing."""
+    """500 W in May and 400 W in June, but 1 kW of feed-in from 10:00 to 14:00. Three hours are missing."""
     if 40 * 24 + 2 <= hour < 40 * 24 + 5:
         return None
     return -1000 if 10 <= hour % 24 < 14 else 500 if hour < 31 * 24 else 400
@@ -90,7 +90,7 @@ def stored(node):
 
 def test_http_and_the_command_line_agree(node, web, logins):
     headers = {"Authorization": f"Bearer owner:{logins['owner']}"}
-    total = web.ask("GET", "energy?period=2025-06", headers=headers).body["total"]
+    total = web.ask("GET", "energy?period=2025-06", headers=headers).data["total"]
     assert total["flows"]["import"] == {
         "kwh": 238.8,
         "money": 71.64,
@@ -98,8 +98,8 @@ def test_http_and_the_command_line_agree(node, web, logins):
         "missing_s": 3 * 3600,
         "is_booked": False,
     }
-    command = [sys.executable, "-m", "kvnode", "--node", node.address, "series", "energy", "2025-06", "--format", "csv"]
-    lines = csv.DictReader(io.StringIO(subprocess.run(command, capture_output=True, text=True, check=True).stdout))
+    output = run_kv("series", "energy", "2025-06", "--format", "csv", "--node", node.address).stdout
+    lines = csv.DictReader(io.StringIO(output))
     amounts = total["flows"] | total["consumers"]
     del amounts["metered"]
     printed = {line["path"] or line["line"]: float(line["kwh"]) for line in lines if line["kwh"]}
@@ -111,7 +111,7 @@ def test_http_and_the_command_line_agree(node, web, logins):
 def test_a_bill_has_only_what_the_login_may_read(web, logins):
     def bill(user):
         headers = {"Authorization": f"Bearer {user}:{logins[user]}"}
-        return web.ask("GET", "energy?period=2025-06&zone=Europe/Berlin", headers=headers).body
+        return web.ask("GET", "energy?period=2025-06&zone=Europe/Berlin", headers=headers).data
 
     family, tenant = bill("family"), bill("tenant")
     assert "safe" not in json.dumps(family)
