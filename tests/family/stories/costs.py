@@ -61,12 +61,13 @@ def enter_the_price(tab: Tab) -> None:
 
 
 def read_last_month(tab: Tab) -> None:
-    card = tab.open("#/energy").get_by_role("region", name="Devices")
-    button(card, "Earlier").tap()
+    page = tab.open("#/energy")
+    card = page.get_by_role("region", name="Devices")
+    button(page, "Previous period").tap()
     rows = [r"Dryer plug.*48(\.00)? kWh\s*€14\.40", r"Washer plug.*24(\.00)? kWh\s*€7\.20", r"Together.*€21\.60"]
     expect(card.get_by_role("row")).to_have_text([re.compile(row, re.DOTALL) for row in rows])
     tab.check("costs-month")
-    tab.press(card.get_by_role("button", name="Day", exact=True))
+    tab.press(page.get_by_role("button", name="Day", exact=True))
     expect(card.get_by_role("row", name="Washer plug")).to_contain_text("€0.36")
     tab.check("costs-day")
 

@@ -199,7 +199,7 @@ class SiteController:
             why[SUN_FOR_HEAT] = True
         needs = {one.part.name: one.need for one in self._cars} | {one.part.name: one.need for one in self._loads}
         slot = self._plan.slot_at(wall) if self._plan else None
-        prices = {side: self._quarter_price(situation, side, slot) for side in SIDES}
+        prices = {str(side): self._quarter_price(situation, side, slot) for side in SIDES}
         measured = {**flows, **prices, THROTTLED: 100.0 if situation.hidden.power else 0.0}
         self._deadlines.follow(needs)
         quarter = self._quarters.add(wall, situation.dt_s, measured)

@@ -90,7 +90,7 @@ function figures({ of }, { bill, earlier }) {
   const isKnown = typeof amount?.kwh === "number";
   return html`<td class="number">
       ${isKnown ? html`<b>${energy(amount.kwh ?? 0)}</b>` : nothing}
-      ${note(earlier && change(amount?.kwh, then?.kwh, energy), then?.missing_s ? "earlier incomplete" : "earlier")}
+      ${note(earlier && change(amount?.kwh, then?.kwh, energy), "earlier")}
     </td>
     <td class="number">
       ${typeof amount?.money === "number" ? inMoney(amount.money) : nothing}
@@ -106,7 +106,9 @@ function remarks(amount) {
 
 /** @type {(line: Line, loaded: Loaded, name?: unknown, detail?: string) => unknown} */
 function tableRow(line, loaded, name = line.title, detail = "") {
-  const remark = remarks(line.of(loaded.bill.total));
+  const then = loaded.earlier && line.of(loaded.earlier.bill.total);
+  const gapThen = typeof then?.kwh === "number" && then.missing_s && `${t("Compared period")}: ${gapOf(then)}`;
+  const remark = [remarks(line.of(loaded.bill.total)), gapThen].filter(Boolean).join("; ");
   return html`<tr>
     <th scope="row" data-colour=${line.colour || nothing}><span class=${line.colour ? "key" : ""}>${name}</span></th>
     ${figures(line, loaded)}

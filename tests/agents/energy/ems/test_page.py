@@ -6,6 +6,8 @@ import time
 import pytest
 
 from kvagents.energy.times import moment
+from kvnode.core.path import Path
+from kvnode.model.sources import Source
 from tests.agents.energy.bench import write
 from tests.agents.energy.ems.test_controller import Rig
 from tests.agents.energy.home import plan
@@ -28,13 +30,15 @@ def test_it_shows_flows_plan_and_reasons_and_sets_the_mode(tab, web, node):
     start = moment(time.time() - 86_400)
     session = {"start": start, "end": None, "energy": 12.5, "solar": 10, "cost": 0.8, "currency": "EUR"}
     past = {
+        "@.sources.home.energy.quarter.import": Source("ems/home", Path.parse("agent.ems.home")).value(),
         f"home.energy.accounts.day.{start:%Y-%m-%d}": {"accounts": {"pv": {"energy": 18}, "export": {"energy": 6}}},
         f"home.energy.sessions.zoe.{start:%Y-%m-%dT%H%M}": session,
     }
     why["parts"]["battery"] |= {"measured": 1200, "problem": "battery was told to <i>charge</i>"}
     write(node.address, past | {"home.energy.why": why, "home.energy.plan": outlook})
-    page.reload()
-    expect(page.get_by_role("button", name="Solar 18.0 kWh, Fed in 6.0 kWh")).to_be_visible()
+    tab.open(f"#/energy?period={start:%Y-%m-%d}").reload()
+    expect(page.get_by_role("row", name="Solar")).to_contain_text("18.00 kWh")
+    expect(page.get_by_role("row", name="Fed in")).to_contain_text("6.00 kWh")
     expect(page.locator(".sessions")).to_contain_text("12.5 kWh80 % solar")
     tab.press(page.get_by_text("Rules for battery"), "Enter")
     for text in ("3.6 kW", "plan (decides)", "Charge from the grid", "<b>car</b> misses 2 kWh"):

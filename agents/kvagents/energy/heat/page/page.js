@@ -24,7 +24,7 @@ export default function heat(kv) {
           html`<button
             aria-pressed=${one === mode}
             ?disabled=${!kv.may("write", path)}
-            @click=${() => parts.attempt(() => api.set(path, one, row?.dots ?? []))}
+            @click=${() => kv.changes.perform(`${path} ${one}`, () => api.set(path, one))}
           >
             ${t(title)}
           </button>`,

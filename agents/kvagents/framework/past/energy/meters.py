@@ -85,8 +85,9 @@ class SiteMeters:
     def value(self) -> dict[str, Any]:
         """Return the entry at :data:`SITE_METERS`."""
         meters = {name: {"power": path, "role": role.value} for name, (path, role) in self.roles.items()}
-        money = {"currency": self.currency, "lacks_tariffs": self.lacks_tariffs, **self.prices}
-        return {"meters": meters, "cars": list(self.cars), **money}
+        money = {"currency": self.currency, "lacks_tariffs": self.lacks_tariffs}
+        prices = {str(side): price for side, price in self.prices.items()}
+        return {"meters": meters, "cars": list(self.cars), **money, **prices}
 
     @classmethod
     def from_value(cls, value: Any) -> Self:
