@@ -7,10 +7,11 @@ of the price, times that change. A fixed price thus needs two numbers of a page,
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from itertools import compress, pairwise
-from operator import itemgetter, mul, ne, sub
+from operator import itemgetter, mul, sub
 from typing import Annotated, Any, Final, NamedTuple, Self
 from zoneinfo import ZoneInfo
 
@@ -25,8 +26,9 @@ from kvnode.core.path import Path
 MOST_PERIODS: Final = 10_000
 LAST_QUARTER: Final = 10_000_000
 """In the year 2255."""
-_PRECISION: Final = 1e8
-"""Recorded prices are rounded to its inverse, or the noise of running totals would look like changes."""
+_DIGITS: Final = 8
+"""Recorded prices are rounded to these, or the noise of running totals would look like changes."""
+_HOURLY: Final = 4
 
 Pages = Callable[[Sequence[Path], int], Awaitable[Mapping[Path, Flows]]]
 """Loads one page of several series. Those of which nothing is known there may be missing."""
@@ -110,12 +112,16 @@ class _Weights(NamedTuple):
     @classmethod
     def of(cls, first: int, factors: Sequence[float]) -> Self | None:
         """Take the factors from position `first` on. Returns None if they are all 0."""
-        if factors.count(factors[0]) == len(factors):
+        if factors[1:] == factors[:-1]:
             return cls(itemgetter(first, first + len(factors)), [-factors[0], factors[0]]) if factors[0] else None
-        before, after = [0.0, *factors], [*factors, 0.0]
-        is_change = list(map(ne, before, after))
-        places = compress(range(first, first + len(before)), is_change)
-        return cls(itemgetter(*places), list(map(sub, compress(before, is_change), compress(after, is_change))))
+        hourly = factors[::_HOURLY]
+        step = _HOURLY if all(factors[at::_HOURLY] == hourly for at in range(1, _HOURLY)) else 1
+        steps = hourly if step == _HOURLY else factors
+        changes = list(map(sub, [0.0, *steps], [*steps, 0.0]))
+        places = slice(first, first + len(factors) + 1, step)
+        if 2 * changes.count(0.0) < len(changes):  # a slice is read faster than single places
+            return cls(itemgetter(places), changes)
+        return cls(itemgetter(*compress(range(QUARTERS + 1)[places], changes)), list(filter(None, changes)))
 
     def applied(self, totals: Sequence[float]) -> float:
         """Return the sum of each quarter hour's amount times its factor."""
@@ -162,7 +168,7 @@ def _cuts(edges: Sequence[int], page: int, end: int, prices: Mapping[Side, Price
         cut = _Cut(period, max(edges[period], first) - origin, min(edges[period + 1], last) - origin, {}, {})
         for side, of_page in prices.items():
             own: list[Any] = of_page[cut.first : cut.end]
-            unknown = own.count(None)
+            unknown = 0 if all(own) else own.count(None)
             if unknown == len(own):
                 cut.unpriced[side] = _Weights.of(cut.first, [1.0] * unknown)
             elif unknown:
@@ -211,7 +217,7 @@ class _Pricing:
         prices: Prices | None = None
         for series in price.recorded:
             prices = _filled(prices, await self._recorded(series, first, end))
-            if None not in prices:
+            if all(prices) or None not in prices:  # the first test is much faster
                 return prices
         return _filled(prices, price.by_quarter(first, end, self._zone))
 
@@ -237,13 +243,30 @@ class _Pricing:
         if flows is None:
             return [None] * (end - first)
         positive, negative, covered_s = (totals[at : at + end - first + 1] for totals in flows)
-        totals = list(map(sub, positive, negative)) if negative[-1] != negative[0] else positive
-        scale = per_kwh(self._meanings[path].unit) * 3600 * _PRECISION
+        totals = list(map(sub, positive, negative)) if negative[-1] != negative[0] else list(positive)
+        amounts = list(map(sub, totals[1:], totals))
+        scale = per_kwh(self._meanings[path].unit) * 3600
         if covered_s[-1] - covered_s[0] == (end - first) * QUARTER_S:
-            scale /= QUARTER_S
-            return [((after - before) * scale + 0.5) // 1 / _PRECISION for before, after in pairwise(totals)]
-        steps = zip(map(sub, totals[1:], totals), map(sub, covered_s[1:], covered_s), strict=True)
-        return [(amount * scale / seconds + 0.5) // 1 / _PRECISION if seconds else None for amount, seconds in steps]
+            return _rounded(amounts, scale / QUARTER_S)
+        steps = zip(amounts, map(sub, covered_s[1:], covered_s), strict=True)
+        return [round(amount * scale / seconds, _DIGITS) if seconds else None for amount, seconds in steps]
+
+
+def _rounded(amounts: Sequence[float], scale: float) -> Prices:
+    """Scale and round the prices of quarter hours. Most are the same for a whole hour, and are then rounded once."""
+    precision = 10.0**_DIGITS
+    hourly = amounts[::_HOURLY]
+    is_hourly = len(amounts) % _HOURLY == 0 and all(
+        math.dist(hourly, amounts[at::_HOURLY]) * scale * precision < 1 for at in range(1, _HOURLY)
+    )
+    scale *= precision
+    rounded: Prices = [(amount * scale + 0.5) // 1 / precision for amount in (hourly if is_hourly else amounts)]
+    if not is_hourly:
+        return rounded
+    prices = rounded * _HOURLY
+    for at in range(_HOURLY):
+        prices[at::_HOURLY] = rounded
+    return prices
 
 
 def _filled(prices: Prices | None, others: Prices) -> Prices:
