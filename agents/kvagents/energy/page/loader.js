@@ -108,6 +108,7 @@ export class Loader {
     this.#asked = wanted;
     this.#causes = causes;
     this.#askedAt = live.now();
+    /** @type {Promise<void>} */
     const request = load(period, earlier, this.site)
       .then(
         (loaded) => request === this.#request && this.#take(wanted, loaded),

@@ -20,6 +20,7 @@ import { SETTINGS, inForce, withTariff, withoutTariff } from "./settings.js";
 /** @typedef {import("./settings.js").Rate} Rate */
 /** @typedef {import("./settings.js").Tariff} Tariff */
 /** @typedef {Tariff & {isOld?: boolean}} Listed One that `isOld` is the single price that release 1.0 has stored. */
+/** @typedef {{id: string, rate: Partial<Rate>}} RateRow */
 
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const MOST_RATES = 24;
@@ -102,7 +103,7 @@ const priceOrPathIn = async (id, label) => (PATH.test(entered(id).trim()) ? ente
 
 /** The rates of the form. The fields hold what is typed, and this only which rows there are. */
 class Rates {
-  /** @type {{id: string, rate: Partial<Rate>}[]} */
+  /** @type {RateRow[]} */
   #rows = [];
   #count = 0;
   /** @type {HTMLElement | undefined} */
@@ -154,8 +155,8 @@ class Rates {
     };
     const rows = repeat(
       this.#rows,
-      ({ id }) => id,
-      ({ id, rate }) => this.#row(id, rate),
+      (/** @type {RateRow} */ { id }) => id,
+      (/** @type {RateRow} */ { id, rate }) => this.#row(id, rate),
     );
     render(
       html`${rows}
