@@ -110,7 +110,7 @@ function tableRow(line, loaded, name = line.title, detail = "") {
   const gapThen = typeof then?.kwh === "number" && then.missing_s && `${t("Compared period")}: ${gapOf(then)}`;
   const remark = [remarks(line.of(loaded.bill.total)), gapThen].filter(Boolean).join("; ");
   return html`<tr>
-    <th scope="row" data-colour=${line.colour || nothing}><span class=${line.colour ? "key" : ""}>${name}</span></th>
+    <th scope="row" data-colour=${line.colour || "none"}><span class="key">${name}</span></th>
     ${figures(line, loaded)}
     ${
       detail || remark

@@ -81,7 +81,7 @@ export class Chart {
     };
     const bar = (/** @type {Row} */ row, /** @type {number} */ place) => {
       const mark = before[place] ? reach(view, before[place]) : 0;
-      return html`<span class="bar ${gaps[place] ? "gap" : ""} ${place === at ? "picked" : ""}">
+      return html`<span class="column ${gaps[place] ? "gap" : ""} ${place === at ? "picked" : ""}">
         <i .style=${`height: ${share(above - reach(view, row))}`}></i>
         ${[...view.layers].reverse().map(piece(row, 1))}${view.layers.map(piece(row, -1))}
         ${mark ? html`<b .style=${`top: ${share(above - mark)}`}></b>` : nothing}
@@ -130,10 +130,8 @@ export class Chart {
       const [value, gap] = [layer.value(row), layer.gap(row)];
       if (!value && !gap) return nothing;
       return html`<li data-colour=${layer.colour}>
-        <span class="key">${layer.title}</span>
-        <span
-          >${gap ? html`<span class="gap-note small">${gap}</span>` : nothing} ${value ? view.written(value) : ""}</span
-        >
+        <span class="key">${layer.title}</span><span>${value ? view.written(value) : ""}</span>
+        ${gap ? html`<span class="gap-note small">${gap}</span>` : nothing}
       </li>`;
     };
     const open = () => choose({ period: row.period });

@@ -11,7 +11,6 @@ from anyio.from_thread import start_blocking_portal
 
 from kvagents.web.invitations import FAMILY_RULES
 from kvnode.client import connect
-from kvnode.model.applied import RECORD
 from kvnode.testing.processes import run_kv
 from tests.agents.energy.bill.records import BERLIN, HOUR, Records
 from tests.agents.series.support import running
@@ -59,7 +58,8 @@ def logins(node, web, tmp_path_factory):
             await records.insert(path, unit, dict(zip(times, values, strict=True)))
 
     web.write(
-        HOUSE | {"web.energy": SETTINGS, str(RECORD): {"zone": BERLIN.key}, "agent.series.house": {"keep": "36500d"}}
+        HOUSE
+        | {"web.energy": SETTINGS, "agent.rules.house": {"zone": BERLIN.key}, "agent.series.house": {"keep": "36500d"}}
     )
     series = running(lambda: connect(node.address), tmp_path_factory.mktemp("series"))
     with start_blocking_portal() as portal, portal.wrap_async_context_manager(series) as agent:
@@ -141,12 +141,12 @@ def test_the_owner_steps_compares_and_enters_a_night_rate(visit, node):
         expect(chart.locator(".gap")).to_have_count(1)
         chart.locator(".gap").tap()
         expect(page.locator(".picked-figures")).to_contain_text(
-            re.compile(r"10 Jun.*3 h not recorded\s+6\.80 kWh", re.S)
+            re.compile(r"10 Jun.*6\.80 kWh\s+3 h not recorded", re.S)
         )
         tab.check("bill-month")
         page.set_viewport_size(PHONE)
         button(page.locator(".picked-figures"), "Show").tap()
-        expect(chart.locator(".bar")).to_have_count(24)
+        expect(chart.locator(".column")).to_have_count(24)
 
         button(page, "Price per kWh").tap()
         page.get_by_label("Price per kWh").fill("32,49")
