@@ -79,7 +79,7 @@ export default function energy() {
   function content(loaded) {
     const { bill } = loaded;
     const site = shownSite();
-    const hasFigures = bill.meters.some(({ role }) => role !== "ignored") || !!bill.total.flows.import;
+    const hasFigures = !!bill.site || bill.meters.some(({ role }) => role !== "ignored");
     const figures = hasFigures ? view.draw(loaded) : nothing;
     if (site) return html`${withSite(site, figures)} ${tariffCard(bill)} ${metersCard(bill, false)}`;
     if (!bill.meters.length)

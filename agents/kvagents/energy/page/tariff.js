@@ -36,7 +36,7 @@ const textOf = (value) => (typeof value === "number" ? editable(value) : (value 
 
 /** Change the entry as it is now, and offer to undo that. @type {(change: (entry: Entry) => Entry, text: string) => Promise<void>} */
 export async function changeSettings(change, text) {
-  const { value, dots } = await read(SETTINGS);
+  const { value, dots } = live.get(SETTINGS) ? await read(SETTINGS) : { value: {}, dots: [] };
   const entry = value?.constructor === Object ? value : {};
   await write([{ path: SETTINGS, value: change(entry), expect: dots }], text);
 }
