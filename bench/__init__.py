@@ -2,6 +2,7 @@
 
 * :mod:`.__main__`, :mod:`.compare`: all systems, interleaved round by round in one run; :mod:`.report`: the tables
 * :mod:`.house`: a whole house, beside Home Assistant and Node-RED
+* :mod:`.features`: every feature through each interface, at three sizes
 * :mod:`.ack_levels`: writes that wait for other nodes, beside etcd
 * :mod:`.cluster`: what a system must offer; :mod:`.systems`: kvnode, redis, nats, etcd, mosquitto
 * :mod:`.stages`: what a system goes through in a round; :mod:`.pauses`: how long a server answers nobody

@@ -110,11 +110,11 @@ def start_node(folder: Path, stack: ExitStack) -> Variables:
     return {"KV_NODE": node.listen, "XDG_CONFIG_HOME": str(folder / "user")}
 
 
-def start_house(folder: Path, ports: Mapping[str, int], stack: ExitStack) -> Variables:
-    """Start a secured house, and return the variables of its owner."""
+def start_house(folder: Path, ports: Mapping[str, int], stack: ExitStack, **sections: object) -> Variables:
+    """Start a secured house with these `sections` in its file, and return the variables of its owner."""
     host = {part: {"listen": f"127.0.0.1:{port}"} for part, port in ports.items()}
     (folder / "house").mkdir()
-    (folder / "house/house.yaml").write_text(json.dumps({"hosts": {"house": host}}))
+    (folder / "house/house.yaml").write_text(json.dumps({"hosts": {"house": host}, **sections}))
     sandbox = folder / "sandbox"
     house = Server("house", ["env", f"KV_SANDBOX={sandbox}", KV, "up", str(folder / "house")], folder, ports["web"])
     stack.callback(lambda: asyncio.run(house.stop()))
@@ -150,18 +150,23 @@ def start_etcd(folder: Path, stack: ExitStack) -> dict[str, Variables]:
     return {IN_HOUSE: plain, WITH_KEY: {"ETCDCTL_ENDPOINTS": tls_url, **files}}
 
 
-def house_tools(folder: Path, ports: Mapping[str, int], owner: Variables) -> dict[str, Call]:
-    """Return curl and mosquitto_pub with a user's token. Raises Missing."""
-    curl = (program("curl", "curl"), "-fsS", "--noproxy", "*", "-K", str(folder / "curl"))
-    publish = (program("mosquitto_pub", "mosquitto-clients"), "-h", "127.0.0.1", "-V", "5", "-q", "1", "-r")
+def script_token(owner: Variables, *patterns: str) -> str:
+    """Add the user ``scripts``, who may read and write these patterns, and return a token."""
 
     def output_of(*words: str) -> str:
         return subprocess.check_output([KV, *words], env=environment(owner), text=True).strip()
 
     output_of("user", "add", "scripts")
-    output_of("grant", "scripts", "read", "home.#")
-    output_of("grant", "scripts", "write", "home.#")
-    token = output_of("user", "token", "scripts", "bench")
+    output_of("grant", "scripts", "read", *patterns)
+    output_of("grant", "scripts", "write", *patterns)
+    return output_of("user", "token", "scripts", "bench")
+
+
+def house_tools(folder: Path, ports: Mapping[str, int], owner: Variables) -> dict[str, Call]:
+    """Return curl and mosquitto_pub with a user's token. Raises Missing."""
+    curl = (program("curl", "curl"), "-fsS", "--noproxy", "*", "-K", str(folder / "curl"))
+    publish = (program("mosquitto_pub", "mosquitto-clients"), "-h", "127.0.0.1", "-V", "5", "-q", "1", "-r")
+    token = script_token(owner, "home.#")
     (folder / "curl").write_text(f"user = scripts:{token}\n")
     (folder / "mosquitto_pub").write_text(f"-u scripts\n-P {token}\n")
     url = f"http://127.0.0.1:{ports['web']}/api/v1/entries/{NOTE}"

@@ -18,7 +18,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from kvagents.mqtt.codec import Connect, Publish, Subscribe, Subscription, encode
 from kvnode.cli.benchmark.timing import cpu_s
@@ -30,7 +30,7 @@ AHEAD: Final = 500
 """The most messages by which a publisher may lead the slowest subscriber."""
 PACE_S: Final = 0.05
 """The time between two messages of a house."""
-_CONFIG: Final = """
+MOSQUITTO_CONFIG: Final = """
 listener {port} 127.0.0.1
 allow_anonymous true
 max_queued_messages 0
@@ -84,11 +84,11 @@ class Client(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def connected(port: int, topic: str = "", qos: int = 0) -> AsyncIterator[Client]:
-    """A client, subscribed to a topic if one is given."""
+async def connected(port: int, topic: str = "", qos: int = 0, **login: Any) -> AsyncIterator[Client]:
+    """A client, subscribed to a topic if one is given. `login` has further fields of its CONNECT packet."""
     _, client = await asyncio.get_running_loop().create_connection(Client, "127.0.0.1", port)
     try:
-        client.transport.write(encode(Connect(4, f"bench{id(client)}"), 4))
+        client.transport.write(encode(Connect(4, f"bench{id(client)}", **login), 4))
         await client.until(answers=1)
         if topic:
             client.transport.write(encode(Subscribe(1, (Subscription(topic, qos),)), 4))
@@ -230,7 +230,7 @@ def main(rounds: int) -> None:
     with tempfile.TemporaryDirectory() as name, NodeProcess("attic", Path(name)) as node:
         folder, ports = Path(name), {"kvnode": free_port(), "mosquitto": free_port()}
         config = folder / "mosquitto.conf"
-        config.write_text(_CONFIG.format(port=ports["mosquitto"]))
+        config.write_text(MOSQUITTO_CONFIG.format(port=ports["mosquitto"]))
         serve = [sys.executable, "-m", "kvnode", "mqtt", "serve", "--listen", f"127.0.0.1:{ports['kvnode']}"]
         log = folder / "broker.log"
         with log.open("w") as file:
