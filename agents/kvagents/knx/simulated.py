@@ -2,7 +2,8 @@
 
 ``kv agent simulate knx`` provides ten lamps, switched at 1/0/1 to 1/0/10 with states from 1/1/1 up, and
 a thermometer at 4/0/1 that sends a new value every ten seconds. A thermostat reports its setpoint at 3/0/2, takes a
-shift at 3/0/3, and reports that at 3/0/4.
+shift at 3/0/3, and reports that at 3/0/4. A blind takes up and down at 2/2/1, stop at 2/2/2 and a position at 2/2/3,
+and reports its position at 2/2/4 each second while it moves.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWri
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
 from kvagents.framework.running.process import until_signal
 from kvagents.knx.datapoints import Datapoint, Payload, address_number
+from kvagents.knx.simulated_blind import POSITION_STATE, Blind
 from kvagents.knx.simulated_thermostat import COMMAND, Thermostat
 
 MAX_TUNNELS: Final = 16
@@ -73,6 +75,7 @@ class Installation:
     silent: set[int] = field(default_factory=set)
     """The addresses whose devices are dead."""
     thermostat: Thermostat | None = None
+    blind: Blind | None = None
 
     def answer(self, address: int) -> Payload | None:
         """Return the answer to a read request, if a device gives one."""
@@ -133,6 +136,8 @@ class Gateway:
             for status, state in self.house.thermostat.obey(payload).items():
                 await self._say(status, state)
             return
+        if self.house.blind is not None:
+            self.house.blind.obey(address, payload)
         self.house.values[address] = payload
         report = self.house.reports.get(address)
         if report is not None and report not in self.house.silent:
@@ -231,12 +236,23 @@ async def _send_temperatures(gateway: Gateway) -> None:
         seconds += 10
 
 
+async def drive_blind(gateway: Gateway, step_s: float = 1.0) -> None:
+    """Add a blind to the installation, and move it until cancelled."""
+    blind = gateway.house.blind = Blind()
+    gateway.house.values[POSITION_STATE] = blind.state()
+    while True:
+        await anyio.sleep(step_s)
+        if blind.step():
+            await gateway.say(POSITION_STATE, blind.state())
+
+
 async def _run(host: str, port: int) -> None:
     gateway = Gateway(lamps())
     gateway.house.thermostat = Thermostat()
     async with until_signal() as tasks:
         port = await tasks.start(gateway.run, host, port)
         tasks.start_soon(_send_temperatures, gateway)
+        tasks.start_soon(drive_blind, gateway)
         announce(f"simulated KNX gateway on {host}:{port}")
 
 

@@ -132,7 +132,7 @@ def lights(address: str) -> dict[str, Any]:
     }
     greenhouse = {"address": "4/0/1", "dpt": "9.001", "dest": "home.greenhouse.temp"}
     lamp = {"switch": "1/0/5", "switch_state": "1/1/5", "brightness": "1/0/6", "brightness_state": "1/1/6"}
-    blind = {"move": "2/0/1", "stop": "2/1/1", "position": "1/0/7", "position_state": "1/1/7"}
+    blind = {"move": "2/2/1", "stop": "2/2/2", "position": "2/2/3", "position_state": "2/2/4"}
     devices = {
         "lamp": {"light": lamp, "dest": "home.living_room.lamp", "src": True},
         "blind": {"cover": blind, "dest": "home.living_room.blind", "src": True},
