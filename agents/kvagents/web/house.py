@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager, suppress
 from functools import cache
 from typing import Any, Final
 
@@ -15,6 +15,7 @@ from kvagents.framework import Failed
 from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvagents.web.arguments import object_in, path_errors, path_of, value_from
 from kvagents.web.problem import Problem, answer
+from kvagents.web.repeats import only_once
 from kvagents.web.visitors import Visitor
 from kvnode.client import Refused
 from kvnode.client.points import visible
@@ -52,13 +53,32 @@ async def doctor(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def agent_log(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET log/KIND/NAME``: the last lines that a running agent has logged."""
-    from kvagents.framework import LOG_CALL, ask
+    from kvagents.framework import LOG_CALL
+
+    async with _asking_agent(request, visitor, LOG_CALL) as lines:
+        return answer({"rows": [line async for line in lines]})
+
+
+@only_once
+async def restart_agent(request: web.Request, visitor: Visitor) -> web.Response:
+    """``POST restart/KIND/NAME``: make a running agent stop in order, and start again."""
+    from kvagents.framework.running.restart import RESTART_CALL
+
+    visitor.count_write()
+    async with _asking_agent(request, visitor, RESTART_CALL) as parts:
+        return answer({"restarting": await anext(parts)})
+
+
+@asynccontextmanager
+async def _asking_agent(request: web.Request, visitor: Visitor, call: str) -> AsyncIterator[AsyncIterator[Any]]:
+    """Provide the answer of the agent that the route names. Raises Problem."""
+    from kvagents.framework import ask
 
     agent = request.match_info["path"]
     try:
         await check_may_write(visitor, [AGENTS / tuple(agent.split("/")[:2])])
-        async with ask(visitor.kv, agent, LOG_CALL, {}, timeout_s=ANSWER_S) as lines:
-            return answer({"rows": [line async for line in lines]})
+        async with ask(visitor.kv, agent, call, {}, timeout_s=ANSWER_S) as parts:
+            yield parts
     except PathError as error:
         raise Problem("bad_path", str(error)) from None
     except Failed as error:

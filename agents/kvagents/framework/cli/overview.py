@@ -35,6 +35,8 @@ class AgentState:
     def note(self) -> str:
         """The agent's own note, and its standbys."""
         notes = [self.status["note"]] if isinstance(self.status.get("note"), str) else []
+        if self.status.get("disabled"):
+            notes.append("disabled by enabled: false")
         if self.standby:
             notes.append(f"standby on {', '.join(self.standby)}")
         return "; ".join(notes)
@@ -46,6 +48,8 @@ class AgentState:
         cells = (self.name, state, _ago(seen, now), _ago(since, now), cell_text(bindings), str(self.errors))
         row = {"agent": self.name, "state": state, "seen": seen, "since": since, "bindings": bindings}
         note = {"note": self.status["note"]} if isinstance(self.status.get("note"), str) else {}
+        if self.status.get("disabled"):
+            row["disabled"] = True
         if self.standby:
             row["standby"] = list(self.standby)
         return cells, {**row, "errors": self.errors, **note}

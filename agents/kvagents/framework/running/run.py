@@ -71,6 +71,20 @@ async def serve(
     identity = None if machine is None else identity_in(machine.data)
     log.info("started", extra={"nodes": ", ".join(addresses)})
     task_status.started()
+    while True:
+        await _serve_until_restart(kind, name, addresses, identity, overrides, machine, process)
+        log.info("restarting, as a user has asked")
+
+
+async def _serve_until_restart(
+    kind: AgentKind[Any],
+    name: str,
+    addresses: Sequence[str],
+    identity: Identity | None,
+    overrides: Mapping[str, Any] | None,
+    machine: Machine | None,
+    process: Process | None,
+) -> None:
     agent: Agent[Any] | None = None
     author = f"{kind.kind}/{name}"
     try:
@@ -83,7 +97,7 @@ async def serve(
             new_agent = partial(Agent, kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(report_health, kv)
-                while True:
+                while agent is None or not agent.restart.made.is_set():
                     if kind.instances == "each":
                         machine_name = MachineName(kv, local_node, (kind.kind, name))
                         await machine_name.read()
@@ -91,6 +105,7 @@ async def serve(
                         machine_name = MachineName(kv, local_node)
                     agent = new_agent(machine_name=machine_name)
                     await _run_under_name(agent, machine_name)
+                tasks.cancel_scope.cancel()
     finally:
         if agent is not None:
             await say_goodbye(agent.farewell, addresses, author, identity)
@@ -98,12 +113,22 @@ async def serve(
 
 
 async def _run_under_name(agent: Agent[Any], machine_name: MachineName) -> None:
-    """Run the agent until its machine's name is outdated. It says no goodbye, since that name is another machine's."""
+    """Run the agent until it is to restart, or until its machine's name is outdated.
+
+    In the second case it says no goodbye, since that name is another machine's.
+    """
+
+    async def end_when_outdated() -> None:
+        await machine_name.until_outdated()
+        was = machine_name.name
+        log.info("starting over, because the machine's name in the cluster has changed", extra={"was": was})
+        tasks.cancel_scope.cancel()
+
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(agent.run)
-        await machine_name.until_outdated()
+        tasks.start_soon(end_when_outdated)
+        await agent.restart.made.wait()
         tasks.cancel_scope.cancel()
-    log.info("starting over, because the machine's name in the cluster has changed", extra={"was": machine_name.name})
 
 
 async def _local_node(kv: Client, addresses: Sequence[str], here: Callable[[], Awaitable[str]]) -> str | None:
