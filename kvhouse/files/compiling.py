@@ -45,7 +45,7 @@ SERVERS: Final = ("node", "broker", "web")
 LABELS: Final[Mapping[str, type]] = {
     "name": str, "area": str, "options": list, "hass": bool, "id": str, "min": Real, "max": Real, "step": Real,
     "type": str, "entrance": bool, "members": list, "role": str, "icon": str, "confirm": bool, "adults": bool,
-    "contacts": list, "travel": object,
+    "contacts": list, "travel": object, "hidden": bool,
 }  # fmt: skip
 """The keys of a value that go to ``@.about``, with their types."""
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
@@ -290,7 +290,7 @@ class _Compiler:
         if (locale := Locale.from_value(item.value)) is None:
             self._problems.append(item.where.says(EXPECTED))
         else:
-            self._house.entries[LOCALE] = locale.tag
+            self._house.entries[LOCALE] = locale.text
             self._house.origins[LOCALE] = Origin(item)
 
     def _add_address(self) -> None:

@@ -33,7 +33,7 @@ class About:
     The rest corrects what is known about a device: its `type`, whether it is an `entrance` to the house, the `members`
     of a group, and the `role` of a part. Pages show it with its `icon`, and with `confirm` they ask before each
     command. With `adults`, children and guests cannot use it. A door that a relay moves has `contacts`, and takes
-    `travel` seconds from one end to the other.
+    `travel` seconds from one end to the other. A device that is `hidden` has no tile in its room.
     """
 
     name: str | None = None
@@ -56,6 +56,7 @@ class About:
     adults: bool = False
     contacts: tuple[Path, ...] = ()
     travel: float | None = None
+    hidden: bool = False
 
     @property
     def describes_a_value(self) -> bool:
@@ -90,6 +91,7 @@ class About:
             adults=value.get("adults") is True,
             contacts=_paths(value.get("contacts")),
             travel=_seconds(value.get("travel")),
+            hidden=value.get("hidden") is True,
         )
 
 

@@ -26,7 +26,7 @@ def device_row(device: Device) -> dict[str, Any]:
     parts = [part.row() | {"point": _description(device, part)} for part in device.parts]
     main = device.parts[0].point
     is_sample = main.source is None and main.about == _SAMPLES.get(main.path)
-    return device.row() | {"icon": icon_of(device), "sample": is_sample, "parts": parts}
+    return device.row() | {"icon": icon_of(device), "sample": is_sample, "hidden": device.is_hidden, "parts": parts}
 
 
 def describe(points: Points, devices: Devices, path: Path) -> dict[str, Any] | None:

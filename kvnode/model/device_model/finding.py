@@ -142,6 +142,7 @@ def _device(group: Group, roles: Mapping[Path, PartRole], abouts: Mapping[Path, 
         needs_confirmation=any(about.confirm for about in marks),
         is_for_adults=any(about.adults for about in marks),
         wiring=wiring_of(group.path, parts, said[: len(places)]),
+        is_hidden=abouts.get(group.path, _NOTHING).hidden,
     )
 
 

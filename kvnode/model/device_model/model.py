@@ -69,6 +69,8 @@ class Device:
     wiring: DoorWiring | None = None
     openers: tuple[tuple[Path, object], ...] = ()
     """Its parts that make a rule open an entrance, each with the value that does so. None stands for any."""
+    is_hidden: bool = False
+    """True if its owner wants no tile for it."""
 
     @property
     def is_everyday(self) -> bool:
