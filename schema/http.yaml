@@ -416,6 +416,17 @@ paths:
           description: The lines, oldest first.
           content: {application/json: {schema: {$ref: "#/components/schemas/Log"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /restart/{path}:
+    post:
+      operationId: restartAgent
+      summary: Make the running agent KIND/NAME stop in order, and start again
+      parameters:
+        - $ref: "#/components/parameters/path"
+      responses:
+        "200":
+          description: The agent has taken the request.
+          content: {application/json: {schema: {type: object, properties: {restarting: {type: boolean}}}}}
+        default: {$ref: "#/components/responses/Problem"}
   /drift:
     get:
       operationId: getDrift
@@ -1164,7 +1175,12 @@ components:
         locale:
           type: [object, "null"]
           description: The household's locale, or null if it has not chosen one. Absent while the node is away.
-          properties: {tag: {type: string}, fahrenheit: {type: boolean}, twelve_hours: {type: boolean}}
+          properties:
+            tag: {type: string, description: Empty if each browser chooses the language.}
+            fahrenheit: {type: boolean}
+            twelve_hours: {type: boolean}
+            degrees: {enum: ["", "°C", "°F"]}
+            hours: {enum: ["", 12h, 24h]}
         zone: {type: string, description: "The house's time zone, if it is known."}
         may: {type: array, items: {enum: [read, write]}}
         rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: Absent if everything is allowed.}

@@ -78,6 +78,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/status"): house.status,
     ("GET", "/doctor"): house.doctor,
     ("GET", "/log/{path:.*}"): house.agent_log,
+    ("POST", "/restart/{path:.*}"): house.restart_agent,
     ("GET", "/drift"): house.drift,
     ("GET", "/schemas"): house.schemas,
     ("POST", "/check"): house.check,

@@ -56,6 +56,7 @@ ATTEMPTS = {
     ("GET", "/uses/{path:.*}"): (None, 200),
     ("GET", "/warnings/{path:.*}"): (None, 403),
     ("GET", "/log/{path:.*}"): (None, 403),
+    ("POST", "/restart/{path:.*}"): (None, 403),
     ("POST", "/invitations"): ({"user": "eva", "url": "https://attic/"}, 403),
     ("GET", "/users"): (None, 403),
     ("PUT", "/users/{path:.*}"): ({"role": "adult"}, 403),
