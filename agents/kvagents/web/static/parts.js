@@ -265,7 +265,7 @@ function numberControl(value, what, label, give, isWide) {
 
 // -- small plots -----------------------------------------------------------------------------------------------
 
-/** @type {Map<string, {points: import("./plot.js").Points | null, at: number}>} */
+/** @type {Map<string, {points: import("./plot_lines.js").Points | null, at: number}>} */
 const sparks = new Map();
 const SPARK_POINTS = 96;
 const FRESH_MS = 120_000;

@@ -12,7 +12,7 @@ const MINUTE = 60_000;
 const DAY = 86_400_000;
 const WEEK = 7 * DAY;
 /** @type {Record<string, number>} */
-const LENGTHS = { s: 1000, min: MINUTE, h: 60 * MINUTE, d: DAY };
+const LENGTHS = { s: 1000, min: MINUTE, m: MINUTE, h: 60 * MINUTE, d: DAY, w: WEEK, y: 365 * DAY };
 const [EARLIEST, LATEST] = [Date.UTC(1970, 0), Date.UTC(2200, 0)];
 /** @type {Unit[]} */
 export const UNITS = ["day", "week", "month", "year"];
@@ -70,7 +70,7 @@ const endOfRange = (text) =>
 function parsed(text, now) {
   const unit = UNITS.find((one) => one === text);
   if (unit) return { ...around(unit, now), text };
-  const [, count, length] = /^(\d{1,5})(s|min|h|d)$/.exec(text) ?? [];
+  const [, count, length] = /^(\d{1,5})(s|min|m|h|d|w|y)$/.exec(text) ?? [];
   if (count) return { text, unit: "last", start: now - Number(count) * LENGTHS[length], end: now };
   const ends = text.split("..");
   if (ends.length !== 2) return named(text);

@@ -4,7 +4,6 @@
 import { icon } from "./icons.js";
 import { changed, live } from "./live.js";
 import { UNITS, around, earlier, inUnit, localOf, periodOf, range, stepped, titleOf, wallOf } from "./period.js";
-import { loadStyle, orReload } from "./reloading.js";
 import { html, live as bound, nothing } from "./vendor/lit.js";
 import { TIME_OF_DAY, locale, t } from "./words.js";
 import { houseZone, localTime } from "./zone.js";
@@ -27,6 +26,7 @@ const LENGTH_NAMES = {
   "1h": t("Last hour"),
   "24h": t("Last 24 hours"),
   "7d": t("Last 7 days"),
+  "31d": t("Last 31 days"),
   "3653d": t("Last 10 years"),
 };
 const COMPARISONS = { "": t("No comparison"), before: t("Period before"), year: t("A year earlier") };
@@ -34,20 +34,23 @@ const COMPARISONS = { "": t("No comparison"), before: t("Period before"), year: 
 /** The address, without its choice, at which the form for a range is open. */
 let formAt = "";
 let isDownloading = false;
-/** @type {Promise<unknown> | null} */
-let style = null;
 
 const wallNow = () => wallOf(localTime(live.now()));
 const place = () => location.hash.split("?")[0] || "#/";
 const parameters = () => new URLSearchParams(location.hash.split("?")[1]);
 
+/** Parse a period. Anything else stands for today. @param {string} text */
+export const parsed = (text) => periodOf(text, wallNow()) ?? around("day", wallNow());
+
+/** Return true if a period has not ended yet. @param {Period} period */
+export const isPresent = (period) => period.unit === "last" || period.end > wallNow();
+
 /** Return the choice in the address. @param {string} [usual] the period if it names none @returns {Choice} */
 export function chosen(usual = "day") {
-  const now = wallNow();
   const given = parameters();
-  const period = periodOf(given.get("period") ?? "", now) ?? periodOf(usual, now) ?? around("day", now);
+  const period = periodOf(given.get("period") ?? "", wallNow()) ?? parsed(usual);
   const comparison = /** @type {const} */ (["before", "year"]).find((one) => one === given.get("compare")) ?? "";
-  return { period, comparison, earlier: earlier(period, comparison), isPresent: period.end >= now };
+  return { period, comparison, earlier: earlier(period, comparison), isPresent: isPresent(period) };
 }
 
 /** Change the choice. Back leaves the page instead of undoing each step. @param {{period?: string, compare?: string}} changes */
@@ -144,13 +147,13 @@ function units({ period }) {
 }
 
 /** @param {Choice} choice */
-function steps({ period, isPresent }) {
+function steps({ period }) {
   // A quick second tap comes before the next frame, so the period is read again.
   const step = (/** @type {number} */ count) => () => show(stepped(chosen(period.text).period, count));
   return html`<span class="period-steps">
     <button aria-label=${t("Previous period")} @click=${step(-1)}>${icon("left")}</button>
     <strong aria-live="polite">${title(period)}</strong>
-    <button aria-label=${t("Next period")} ?disabled=${isPresent} @click=${step(1)}>${icon("right")}</button>
+    <button aria-label=${t("Next period")} ?disabled=${isPresent(period)} @click=${step(1)}>${icon("right")}</button>
   </span>`;
 }
 
@@ -182,7 +185,6 @@ function downloadButton(download) {
 
 /** Draw the control. @param {Options} [options] */
 export function control({ usual, compares = false, hasTimes = false, download } = {}) {
-  style ??= orReload(loadStyle(new URL("./period.css", import.meta.url).href));
   const choice = chosen(usual);
   return html`<div class="period">
     ${units(choice)} ${formAt === place() ? rangeForm(choice.period, hasTimes) : nothing} ${steps(choice)}

@@ -1,219 +1,227 @@
-// Plots with axes, drawn by uPlot. The library is loaded on first use.
+// The plot of a period: it loads its lines, keeps them fresh, and shows the value at a finger or the mouse.
 
-import { ask, place } from "./api.js";
+import { ApiError, ask, place } from "./api.js";
 import { lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { loadStyle, orReload } from "./reloading.js";
+import { isPresent, parsed, queryOf, title } from "./period_choice.js";
+import { Canvas } from "./plot_canvas.js";
+import { barsOf, isDrawable, laidOver, lineOf, nearest, summaryOf } from "./plot_lines.js";
 import { unitOf } from "./units.js";
-import { about, number, plain, when } from "./values.js";
+import { about, number, when } from "./values.js";
 import { html, nothing, ref } from "./vendor/lit.js";
-import { household, locale, t } from "./words.js";
-import { houseZone } from "./zone.js";
+import { explained, locale, t } from "./words.js";
+import { formatted } from "./zone.js";
 
-/** @typedef {{times: number[], mean: (number | null)[], low: (number | null)[] | null, high: (number | null)[] | null, end: number, source: string}} Points */
+/** @typedef {import("./period.js").Period} Period */
+/** @typedef {import("./plot_lines.js").Line} Line */
+/** @typedef {import("./plot_lines.js").Points} Points */
+/** @typedef {{paths: string[], period: Period, earlier?: Period, hasEnded: boolean}} Wish */
+/** @typedef {import("./plot_canvas.js").Drawn & {path: string, period: Period}} Shown */
 
-const DAY = 86400;
+const DAY_MS = 86_400_000;
 /** A plot with fewer points is refreshed at the shortest interval. */
 const FEW = 100;
 const LEAST_MS = 5000;
-/** Other plots are refreshed after their span divided by this number. */
+/** Other plots are refreshed after their length divided by this number, or sooner. */
 const SHARE = 500;
-/** Over these spans, a counter is shown by what it gained each day. */
-const BY_DAY = ["7d", "31d", "365d"];
-const LENGTHS = /** @type {Record<string, number>} */ ({ s: 1, min: 60, h: 3600, d: DAY });
+const LONGEST_MS = 600_000;
+const MOST_CHARTS = 12;
 const COLOURS = ["accent", "orange", "violet", "blue", "yellow", "quiet"];
-/** Time formats for the axis, by tick distance. uPlot's documentation explains the columns. */
-const TICKS = [
-  [DAY * 365, "{YYYY}", null, null, null, null, null, null, 1],
-  [DAY * 28, "{MMM}", "\n{YYYY}", null, null, null, null, null, 1],
-  [DAY, "{D} {MMM}", "\n{YYYY}", null, null, null, null, null, 1],
-  [60, household?.twelve_hours ? "{h}:{mm}\u00a0{AA}" : "{HH}:{mm}", "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
-  [1, household?.twelve_hours ? "{h}:{mm}:{ss}\u00a0{AA}" : "{HH}:{mm}:{ss}", "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
-];
+const COUNTED = ["counter", "amount"];
+const BY = { hour: t("By hour"), day: t("By day"), week: "", month: t("By month"), year: t("By year") };
+/** @type {Record<string, Intl.DateTimeFormatOptions>} */
+const BAR_NAMES = {
+  day: { weekday: "short", day: "numeric", month: "short", year: "numeric" },
+  month: { month: "long", year: "numeric" },
+  year: { year: "numeric" },
+};
 
-/** @type {Promise<any> | null} */
-let library = null;
+/** A counter is shown by its gains, except over a part of a day or two. @param {Period} period */
+const suitsBars = ({ start, end, unit }) =>
+  end - start > 2 * DAY_MS || (unit !== "last" && start % DAY_MS === 0 && end % DAY_MS === 0);
 
-function load() {
-  library ??= orReload(Promise.all([import("./vendor/uplot.js"), loadStyle(new URL("./vendor/uplot.css", import.meta.url).href)])).then((files) => files?.[0].default);
-  return library;
+/**
+ * Load the lines of one path: that of the period, and that of the earlier one.
+ * @param {string} path
+ * @param {Wish} wish
+ * @returns {Promise<Line[]>}
+ */
+async function linesOf(path, { paths, period, earlier, hasEnded }) {
+  const { shown, kind } = about(path);
+  const get = (/** @type {string} */ call, /** @type {Period} */ one, more = {}) =>
+    ask(`${call}/${place(path)}`, { query: { ...queryOf(one), ...more } });
+  const mayHaveBars = paths.length === 1 && suitsBars(period);
+  // An imported counter has no kind, so only its points say what it is.
+  const points = mayHaveBars && kind?.record === "counter" ? null : await get("series", period);
+  if (points && !(mayHaveBars && COUNTED.includes(points.record))) {
+    const line = lineOf(points, { shown, hasEnded });
+    return earlier ? [line, laidOver(lineOf(await get("series", earlier), { shown, hasEnded }), line)] : [line];
+  }
+  const bars = barsOf(await get("totals", period), shown);
+  return earlier ? [bars, laidOver(barsOf(await get("totals", earlier, { by: bars.by }), shown), bars)] : [bars];
 }
 
-/** @param {string} name */
-const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
-
-/** uPlot follows only a mouse. The cursor stays where the finger has left it. @param {any} plot */
-function followFinger(plot) {
-  const point = (/** @type {PointerEvent} */ { pointerType, clientX, clientY }) => {
-    if (pointerType === "mouse") return;
-    const { x, y, width } = plot.over.getBoundingClientRect();
-    plot.setCursor({ left: Math.min(Math.max(clientX - x, 0), width), top: Math.max(clientY - y, 0) });
-  };
-  plot.over.addEventListener("pointerdown", point);
-  plot.over.addEventListener("pointermove", point);
+/** @type {(wish: Wish) => Promise<Shown[]>} */
+async function load(wish) {
+  const loaded = await Promise.all(wish.paths.map((path) => linesOf(path, wish)));
+  return wish.paths.flatMap((path, at) => {
+    const hue = wish.paths.length === 1 ? lookOf(about(path).kindName).colour : COLOURS[at % COLOURS.length];
+    const [line, before] = loaded[at];
+    const present = { path, line, hue, period: wish.period, isEarlier: false };
+    if (!wish.earlier) return [present];
+    const earlierHue = wish.paths.length === 1 ? "quiet" : hue;
+    return [present, { path, line: before, hue: earlierHue, period: wish.earlier, isEarlier: true }];
+  });
 }
 
-function monthNames() {
-  const format = new Intl.DateTimeFormat(locale, { month: "short" });
-  return { MMM: Array.from({ length: 12 }, (_, month) => format.format(new Date(2000, month))) };
-}
-
-/** @type {(path: string, span: string) => Promise<Points>} */
-async function dailyGains(path, span) {
-  const { rows } = await ask(`totals/${place(path)}`, { query: { start: span, zone: houseZone() } });
-  const times = rows.map((/** @type {any} */ day) => Date.parse(plain(day.start)) / 1000);
-  // An empty day at the end makes room for the last bar.
-  return { times: [...times, times.at(-1) + DAY], mean: [...rows.map((/** @type {any} */ day) => day.value), null], low: null, high: null, end: 0, source: "days" };
-}
-
-/** A plot of one or more paths. It loads their points and refreshes them periodically. */
+/** The plot of some paths. While it loads another period, it keeps its picture, so that nothing moves. */
 class Chart {
-  /**
-   * @param {string[]} paths
-   * @param {string} span
-   * @param {boolean} hasEnded
-   */
-  constructor(paths, span, hasEnded) {
-    this.paths = paths;
-    this.span = span;
-    this.hasEnded = hasEnded;
-    /** @type {Points[] | null} */
-    this.points = null;
-    this.readAt = -Infinity;
-    this.seen = "";
-    /** @type {HTMLElement | null} */
-    this.element = null;
-    /** @type {any} */
-    this.drawn = null;
-    this.attach = this.attach.bind(this);
-    this.draw = this.draw.bind(this);
-    this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.drawn?.setSize(this.#size())));
+  canvas = new Canvas(changed);
+  /** @type {Shown[] | null} */
+  lines = null;
+  problem = "";
+  /** The periods that were asked for last, and those that `lines` or `problem` belong to. */
+  #asked = "";
+  #answered = "";
+  #askedAt = -Infinity;
+  /** The versions of the values at that time. */
+  #seen = "";
+  /** Resolves when the last request has ended. @type {Promise<void>} */
+  loading = Promise.resolve();
+
+  get isLoading() {
+    return this.#asked !== this.#answered;
   }
 
-  /** @param {Element | undefined} element */
-  attach(element) {
-    if (element === this.element) return;
-    this.observer.disconnect();
-    this.drawn?.destroy();
-    this.drawn = null;
-    this.element = /** @type {HTMLElement | null} */ (element ?? null);
-    if (!element) {
-      window.removeEventListener("themechange", this.draw);
-      return;
-    }
-    window.addEventListener("themechange", this.draw);
-    this.observer.observe(element);
-    void this.draw();
+  /** Load the lines if they are others by now, or a refresh is due. @param {Wish} wish */
+  follow(wish) {
+    const { paths, period, earlier, hasEnded } = wish;
+    const looks = paths.map(about).map((what) => [what.shown, what.kindName]);
+    const key = JSON.stringify([queryOf(period), earlier && queryOf(earlier), hasEnded, looks]);
+    const seen = paths.map((path) => live.get(path)?.dots?.join()).join(" ");
+    if (!live.node || (key === this.#asked && !this.#isDue(period, seen))) return;
+    if (key !== this.#asked) this.canvas.place = null;
+    this.#asked = key;
+    this.#askedAt = performance.now();
+    this.#seen = seen;
+    this.loading = this.#load(wish, key);
   }
 
-  /** The number of points in the longest line. */
-  get count() {
-    return Math.max(0, ...(this.points ?? []).map((points) => points.mean.filter((one) => one !== null).length));
+  /** @type {(period: Period, seen: string) => boolean} */
+  #isDue(period, seen) {
+    const age = performance.now() - this.#askedAt;
+    if (this.canvas.isZoomed || age < LEAST_MS) return false;
+    if (this.problem) return true;
+    if (!isPresent(period)) return age > LONGEST_MS;
+    const isSparse = !this.lines?.some(({ line }) => line.form !== "bars" && line.values.length >= FEW);
+    const every = isSparse ? LEAST_MS : Math.min((period.end - period.start) / SHARE, LONGEST_MS);
+    return age >= (seen === this.#seen ? 10 * every : every);
   }
 
-  get isByDay() {
-    return this.points?.[0].source === "days";
+  /** @type {(wish: Wish, key: string) => Promise<void>} */
+  async #load(wish, key) {
+    const loaded = await load(wish).catch((error) => (error instanceof ApiError ? error : Promise.reject(error)));
+    if (key !== this.#asked) return;
+    const hasFailed = loaded instanceof ApiError;
+    if (hasFailed && key === this.#answered && this.lines) return; // a refresh: the picture is still right
+    this.#answered = key;
+    this.problem = hasFailed ? explained(loaded.message) : "";
+    this.lines = hasFailed ? null : loaded;
+    const states = wish.paths.length === 1 ? about(wish.paths[0]).kind?.states : undefined;
+    this.canvas.show(this.isEmpty ? [] : (this.lines ?? []), states);
+    changed();
   }
 
-  /** Reload the points if a refresh is due. */
-  refresh() {
-    const [, count, unit] = /^(\d+)([a-z]+)$/.exec(this.span) ?? ["", "1", "d"];
-    const every = this.count < FEW ? LEAST_MS : Math.max(LEAST_MS, (Number(count) * (LENGTHS[unit] ?? DAY) * 1000) / SHARE);
-    const now = this.paths.map((path) => live.get(path)?.dots?.join()).join(" ");
-    const age = performance.now() - this.readAt;
-    if (!live.node || this.#isZoomed() || age < every || (now === this.seen && this.points && age < every * 10)) return;
-    this.readAt = performance.now();
-    this.seen = now;
-    const isByDay = this.paths.length === 1 && about(this.paths[0]).kind?.record === "counter" && BY_DAY.includes(this.span);
-    const asked = this.paths.map((path) => isByDay ? dailyGains(path, this.span) : ask(`series/${place(path)}`, { query: { start: this.span } }));
-    Promise.all(asked).then(
-      (points) => {
-        this.points = points;
-        changed();
-        void this.draw();
-      },
-      () => {},
-    );
+  get isEmpty() {
+    return !this.lines?.some(({ line }) => isDrawable(line));
   }
+}
 
-  #isZoomed() {
-    const [times, scale] = [this.drawn?.data[0], this.drawn?.scales.x];
-    return times?.length > 1 && scale.min !== null && (scale.min > times[0] || scale.max < times.at(-1));
-  }
+/** Return the unit in which a line is shown. @param {Shown} shown */
+export const unitOfLine = ({ path, line }) => unitOf(about(path)) || line.unit;
 
-  #size() {
-    const width = Math.max(this.element?.clientWidth ?? 0, 120);
-    return { width, height: width < 500 ? 220 : 300 };
-  }
+/** Word one value, or a lowest and a highest. @type {(shown: Shown, values: number[]) => string} */
+function inWords(shown, values) {
+  const what = about(shown.path);
+  const states = what.kind?.states;
+  const digits = (/** @type {number} */ value) => number(value, what.shown ? what.shown.digits : what.digits);
+  if (!values.length) return t("no value");
+  if (!states) return `${values.map(digits).join(" … ")} ${unitOfLine(shown)}`;
+  const share = (/** @type {number} */ value) => `${number(value * 100, 0)} % ${t(states[1])}`;
+  return values.map((value) => (states[value] === undefined ? share(value) : t(states[value]))).join(" … ");
+}
 
-  async draw() {
-    const UPlot = await load();
-    if (!UPlot || !this.element || !this.points) return;
-    const step = UPlot.paths.stepped({ align: 1 });
-    const axis = { stroke: colour("quiet"), grid: { stroke: colour("line"), width: 1 }, ticks: { show: false }, font: `12px ${getComputedStyle(this.element).fontFamily}` };
-    const series = [{ label: t("Time"), value: (/** @type {any} */ _, /** @type {number | null} */ at) => (at ? when(at * 1000) : "–") }];
-    /** @type {any[]} */
-    const bands = [];
-    const tables = this.points.map((points, at) => {
-      const what = about(this.paths[at]);
-      const value = (/** @type {any} */ _, /** @type {number | null} */ found) => (typeof found === "number" ? `${number(found, what.shown ? what.shown.digits : what.digits)} ${unitOf(what)}` : "–");
-      const hue = this.paths.length === 1 ? lookOf(what.kindName).colour : COLOURS[at % COLOURS.length];
-      const line = colour(hue);
-      const faint = `rgb(${colour(`${hue}-rgb`)} / 15%)`;
-      const isHistory = points.source === "history";
-      const common = { points: { show: false }, value, paths: isHistory ? step : undefined };
-      const label = this.points?.length === 1 ? what.title : `${what.title} ${what.subtitle}`;
-      series.push(/** @type {any} */ ({ ...common, label, stroke: line, width: 2, fill: isHistory && this.points?.length === 1 ? faint : undefined }));
-      if (this.isByDay) Object.assign(series[1], { label: t("By day"), paths: UPlot.paths.bars({ size: [0.85], align: 1 }), fill: line, width: 0 });
-      const { scale = 1, offset = 0 } = what.shown ?? {};
-      const converted = (/** @type {(number | null)[]} */ column) => (what.shown ? column.map((one) => (one === null ? null : one * scale + offset)) : column);
-      const columns = [points.times, converted(points.mean)];
-      if (points.low && points.high) {
-        bands.push({ series: [series.length, series.length + 1], fill: faint });
-        series.push(/** @type {any} */ ({ ...common, label: t("High"), stroke: "transparent" }), /** @type {any} */ ({ ...common, label: t("Low"), stroke: "transparent" }));
-        columns.push(converted(points.high), converted(points.low));
-      }
-      // Extend the last value to the present.
-      return isHistory && !this.hasEnded ? columns.map((column, n) => [...column, n ? column[column.length - 1] : points.end]) : columns;
-    });
-    const range = (/** @type {any} */ _, /** @type {number} */ low, /** @type {number} */ high) => (low === high ? [low - 1, high + 1] : UPlot.rangeNum(low, high, 0.1, true));
-    const states = this.paths.length === 1 ? about(this.paths[0]).kind?.states : undefined;
-    const label = (/** @type {number} */ tick) => (states ? t(states[tick] ?? "") : tick.toLocaleString(locale, { maximumSignificantDigits: 8, useGrouping: false }));
-    const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map(label);
-    const tzDate = (/** @type {number} */ seconds) => UPlot.tzDate(new Date(seconds * 1000), houseZone());
-    const { left, top } = this.drawn?.cursor ?? { left: -10, top: -10 };
-    this.drawn?.destroy();
-    this.drawn = new UPlot(
-      { ...this.#size(), series, bands, tzDate, fmtDate: (/** @type {string} */ format) => UPlot.fmtDate(format, monthNames()), scales: { y: { range: this.isByDay ? [0, null] : range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: states ? 86 : 58, values: ticks }], cursor: { left, top, y: false, drag: { x: true, y: false } } },
-      tables.length === 1 ? tables[0] : UPlot.join(tables),
-      this.element,
-    );
-    followFinger(this.drawn);
+/** Return the label and the value of a line's row. @type {(shown: Shown, chart: Chart, isAlone: boolean) => string[]} */
+function reading(shown, chart, isAlone) {
+  const { line, path, period } = shown;
+  const name = isAlone ? "" : `${about(path).title} ${about(path).subtitle}`;
+  const at = chart.canvas.place === null ? -1 : nearest(line, chart.canvas.place);
+  if (at < 0) {
+    const isCompared = chart.lines?.some((one) => one.isEarlier);
+    const label = [name, isCompared && title(period), line.by && !isCompared && BY[line.by]].filter(Boolean).join(", ");
+    const summary = inWords(shown, summaryOf(line));
+    return [label || about(path).title, line.by ? t("Total {value}", { value: summary }) : summary];
   }
+  const time = line.times[at] * 1000;
+  const moment = BAR_NAMES[line.by ?? ""]
+    ? formatted(time, locale, BAR_NAMES[line.by ?? ""])
+    : when(time, line.form === "steps");
+  const [low, high] = [line.low?.[at] ?? 0, line.high?.[at] ?? 0];
+  const note = (line.covered?.[at] ?? 1) < 0.99 ? t("with gaps") : low === high ? "" : inWords(shown, [low, high]);
+  return [[name, moment].filter(Boolean).join(", "), inWords(shown, [line.values[at] ?? 0]), note];
+}
+
+/** The values above the picture, where no finger covers them. Its height never depends on them. @type {(chart: Chart, wish: Wish) => unknown} */
+function readout(chart, { paths, earlier }) {
+  const row = (/** @type {Shown} */ shown) => {
+    const [label, value, note] = reading(shown, chart, paths.length === 1);
+    return html`<div class="reading">
+      <i .style=${`background: var(--${shown.hue})`}></i><span>${label}</span><b class="u-value">${value}</b>
+      <small>${note}</small>
+    </div>`;
+  };
+  return html`<div class="u-legend" .style=${`--rows: ${paths.length * (earlier ? 2 : 1)}`}>
+    ${chart.isEmpty ? nothing : chart.lines?.map(row)}
+  </div>`;
 }
 
 /** @type {Map<string, Chart>} */
 const charts = new Map();
-const MOST = 12;
+
+/** @typedef {{span?: string, period?: Period, earlier?: Period, hasEnded?: boolean}} Options */
+
+/** @type {(paths: string | string[], options: Options) => {chart: Chart, wish: Wish}} */
+function chartOf(paths, { span = "24h", period, earlier, hasEnded = false }) {
+  const wish = { paths: [paths].flat(), period: period ?? parsed(span), earlier, hasEnded };
+  const key = JSON.stringify([wish.paths, period ? "" : span]);
+  const chart = charts.get(key) ?? new Chart();
+  if (charts.size >= MOST_CHARTS) for (const [old, one] of charts) if (!one.canvas.isAttached) charts.delete(old);
+  charts.set(key, chart);
+  chart.follow(wish);
+  return { chart, wish };
+}
+
+/** Return the lines that {@link plot} shows, once they have loaded. @type {(paths: string | string[], options: Options) => Promise<Shown[]>} */
+export async function plotted(paths, options) {
+  const { chart } = chartOf(paths, options);
+  await chart.loading;
+  return chart.isLoading ? [] : (chart.lines ?? []);
+}
 
 /**
- * Plot one value, or several with the same unit. `span` is a duration, such as `24h` or `7d`.
- * With `hasEnded`, the last value is not extended to the present.
+ * Plot one value, or several with the same unit. `span` is a length until now, such as `24h` or `7d`. In its place,
+ * `period` and `earlier` take the user's choice. With `hasEnded`, the last value is not extended to the present.
  * @param {string | string[]} paths
- * @param {{span?: string, hasEnded?: boolean}} [options]
+ * @param {Options} [options]
  */
-export function plot(paths, { span = "24h", hasEnded = false } = {}) {
-  const all = [paths].flat();
-  const key = JSON.stringify([all, span, hasEnded]);
-  let chart = charts.get(key);
-  if (!chart) {
-    if (charts.size >= MOST) for (const [old, one] of charts) if (!one.element) charts.delete(old);
-    chart = new Chart(all, span, hasEnded);
-    charts.set(key, chart);
-  }
-  chart.refresh();
-  const label = t("Plot of {name}", { name: all.join(", ") });
-  const isEmpty = chart.count < (chart.isByDay ? 1 : 2);
-  return html`<div class="plot" ?hidden=${isEmpty} role="img" aria-label=${label} ${ref(chart.attach)}></div>
-    ${chart.points && isEmpty ? html`<p class="quiet">${t("There are too few values in this time for a plot.")}</p>` : nothing}`;
+export function plot(paths, options = {}) {
+  const { chart, wish } = chartOf(paths, options);
+  const label = t("Plot of {name}", { name: wish.paths.join(", ") });
+  const notice =
+    chart.problem || (chart.lines && chart.isEmpty && t("There are too few values in this time for a plot."));
+  return html`<div class="plot" aria-busy=${chart.isLoading}>
+    ${readout(chart, wish)}
+    <div class="picture" role="img" aria-label=${label} ${ref(chart.canvas.attach)}></div>
+    ${notice ? html`<p class="quiet">${notice}</p>` : nothing}
+  </div>`;
 }

@@ -260,7 +260,7 @@ function happeningInWords(line, what) {
  * The past of a point in a house without a logbook, newest first.
  * @param {{current: any[], past: any[]}} history
  * @param {{current: any[], past: any[]} | null} commands the history of its command path
- * @param {import("./plot.js").Points | null} series
+ * @param {import("./plot_lines.js").Points | null} series
  * @returns {Happening[]}
  */
 export function happenings(history, commands, series) {
@@ -274,7 +274,7 @@ export function happenings(history, commands, series) {
 
 /**
  * The earlier states of a switch, newest first, from its time series.
- * @param {import("./plot.js").Points | null} series
+ * @param {import("./plot_lines.js").Points | null} series
  * @param {string | undefined} before
  * @returns {Happening[]}
  */

@@ -23,4 +23,14 @@ export default {
   "Download CSV": "CSV laden",
   "This is too much for one file. Choose a shorter period.":
     "Das ist zu viel für eine Datei. Wähle einen kürzeren Zeitraum.",
+  "Last 31 days": "Letzte 31 Tage",
+  "By hour": "Nach Stunden",
+  "By month": "Nach Monaten",
+  "By year": "Nach Jahren",
+  "Total {value}": "Summe {value}",
+  "with gaps": "mit Lücken",
+  "Recorded (%)": "Aufgezeichnet (%)",
+  "Cause": "Ursache",
+  "The logbook keeps 31 days.": "Das Logbuch reicht 31 Tage zurück.",
+  "There is nothing to download in this period.": "In diesem Zeitraum gibt es nichts zum Herunterladen.",
 };

@@ -4,6 +4,7 @@ import { House, deviceOf, partOf } from "../devices.js";
 import { largeControl, levelsOf } from "../dial.js";
 import { deletion, edit as editHouse, restore } from "../edits.js";
 import { isHelper, removeHelper, tieRemote } from "../helpers.js";
+import { HistoryCard } from "../history.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { mayMakeRules } from "../session.js";
@@ -18,8 +19,6 @@ import { WeekCard } from "../week_card.js";
 /** @typedef {{dot: string, value?: any, deleted?: boolean, time: string, node: string, author: string, after: Record<string, number>, replaced_by: string | null}} Version */
 
 const QUALITIES = { fresh: "up to date", stale: "out of date", fault: "the device reports a fault", lost: "no contact with the device", missing: "no value", unknown: "not confirmed" };
-const SPANS = /** @type {const} */ ([["Hour", "1h"], ["Day", "24h"], ["Week", "7d"], ["Month", "31d"], ["Year", "365d"], ["Decade", "3653d"]]);
-const DEFAULT_SPAN = "24h";
 const VERSIONS = 20;
 const RELOAD_MS = 1000;
 const KEEP = { versions: 1000, days: 31 };
@@ -36,9 +35,6 @@ export default function value(kv) {
   let owner = null;
   /** @type {any} */
   let history = null;
-  let span = DEFAULT_SPAN;
-  /** Whether there are points to plot although the path has no value, as after an import. */
-  let hasSeries = false;
   /** @type {{key: string, watch: import("../live.js").Watch} | null} */
   let related = null;
   /** @type {{key: string, watch: import("../live.js").Watch} | null} */
@@ -51,6 +47,7 @@ export default function value(kv) {
   let house = null;
   let story = new Story();
   let week = new WeekCard();
+  let past = new HistoryCard("");
   let editor = new ValueEditor("");
   let dots = "";
   let loadedAt = -Infinity;
@@ -64,8 +61,7 @@ export default function value(kv) {
     path = rest || ":";
     history = null;
     outcome = { key: "" };
-    if (hasSeries) span = DEFAULT_SPAN;
-    hasSeries = false;
+    past = new HistoryCard(path);
     editor = new ValueEditor(path);
     void editor.resume();
     dots = "";
@@ -219,19 +215,7 @@ export default function value(kv) {
     history = found;
     changed();
     void story.load(path, found);
-    if (!live.get(path) && !hasSeries) await findSeries();
-  }
-
-  /** Choose the shortest span, of a day or more, that has something to plot. */
-  async function findSeries() {
-    const asked = path;
-    for (const [, start] of SPANS.slice(1)) {
-      const found = await api.load(`series/${api.place(asked)}`, { query: { start } }).catch(() => null);
-      if (asked !== path || !found) return;
-      if (found.mean.filter((/** @type {number | null} */ one) => one !== null).length < 2) continue;
-      [span, hasSeries] = [start, true];
-      return changed();
-    }
+    if (!live.get(path)) await past.search();
   }
 
   // -- editing ---------------------------------------------------------------------------------------------------
@@ -303,19 +287,6 @@ export default function value(kv) {
       </div>
       ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part, roomTemperature(device, house?.devices ?? []).text)) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what, story.held)}
-    </section>`;
-  }
-
-  function past() {
-    if (!hasSeries && !["number", "boolean"].includes(typeof live.get(path)?.value)) return nothing;
-    return html`<section class="card">
-      <h2>
-        ${t("History")}<span class="fill"></span>
-        <span class="group" role="group" aria-label=${t("Time span")}>
-          ${SPANS.map(([name, length]) => html`<button aria-pressed=${span === length} @click=${() => ((span = length), changed())}>${t(name)}</button>`)}
-        </span>
-      </h2>
-      ${parts.plot(path, { span, hasEnded: !live.get(path) })}
     </section>`;
   }
 
@@ -404,7 +375,7 @@ export default function value(kv) {
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
         ${row || what.source || what.kind ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
-        ${editor.draw()} ${otherParts(device, true)} ${week.draw(path, device)} ${what.isGroup ? nothing : html`${story.why(path, what)} ${past()} ${story.logbook(path, what, device)}`} ${usedBy(device)} ${otherParts(device, false)}
+        ${editor.draw()} ${otherParts(device, true)} ${week.draw(path, device)} ${what.isGroup ? nothing : html`${story.why(path, what)} ${past.draw()} ${story.logbook(path, what, device)}`} ${usedBy(device)} ${otherParts(device, false)}
         ${device && adopterOf(device)
           ? html`<div class="actions"><button @click=${() => replaceDevice(device)}>${t("Replace")}</button><button class="danger" @click=${() => removeDevice(device)}>${t("Remove")}</button></div>`
           : nothing}
