@@ -53,10 +53,10 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
     web.write({"agent.rules.house.hall": HALL, "agent.rules.house.fridge": FRIDGE})
     hall, fridge = (page.get_by_role("article", name=name) for name in ("house.hall", "house.fridge"))
     expect(hall.locator(".tag")).to_have_text("active")
-    expect(fridge).to_contain_text("home.kitchen.fridge is missing")
-    expect(fridge).to_contain_text("While fridge is '<b>open</b>': send “Open”.")
+    expect(fridge).to_contain_text("Kitchen fridge has no value.")
+    expect(fridge).to_contain_text("While fridge is “<b>open</b>”: send “Open”.")
     tab.press(hall.locator("summary"))
-    expect(hall.get_by_role("listitem")).to_contain_text("home.hall.lux was 7")
+    expect(hall.get_by_role("listitem")).to_contain_text("lux was 7")
     hall.get_by_role("button", name="Pause").press("Enter")
     page.get_by_role("dialog").get_by_role("button", name="Pause").press("Enter")
     expect(hall.locator(".tag")).to_have_text("paused")
@@ -73,7 +73,8 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
     cases = [{"if": "cause == 'door'", "then": ["5 s", {"lamp": True}]}, {"else": {"lamp": False}}]
     web.write({"agent.rules.house.gate": {"in": "home.gate", "when": ["door", "key"], "do": {"choose": cases}}})
     expect(page.get_by_role("article", name="house.gate")).to_contain_text(
-        "When door changes or when key changes: if cause is 'door' (wait 5 s, turn lamp on), otherwise (turn lamp off)."
+        "When door changes or when key changes: if it was started by door (wait 5 s, turn lamp on), "
+        "otherwise (turn lamp off)."
     )
     page.get_by_role("searchbox", name="Filter rules").fill("kitchen")
     expect(page.get_by_role("article")).to_have_count(1)

@@ -148,7 +148,8 @@ def test_each_template_has_a_german_one():
         nodes = list(ast.walk(ast.parse(file.read_text(encoding="utf-8"))))
         docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
         said = {node.args[0] for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "say"}
-        for node in set(nodes) - docstrings:
+        forms = {key for node in nodes if isinstance(node, ast.Dict) for key in node.keys}
+        for node in set(nodes) - docstrings - forms:
             if isinstance(node, ast.Constant) and (node in said or re.search(r"\{\w+\}", str(node.value))):
                 templates.add(node.value)
     assert len(templates) > 150

@@ -5,22 +5,17 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any, Final
 
-from kvagents.framework import AttributeProblem, Config, Failed
-from kvagents.rules.page.checking import check, form, read_draft
-from kvagents.rules.page.describing import describe, runs
+from kvagents.framework import Failed
+from kvagents.rules.page.checking import check, companions, form, read_draft
+from kvagents.rules.page.describing import complaints, describe, runs
 from kvagents.rules.page.making import remote, scene, week
-from kvagents.rules.parsing.catalogue import declarations
-from kvagents.rules.parsing.names import Names
-from kvagents.rules.parsing.rule import RULES
 from kvagents.rules.simulation.replay import Replay
 from kvagents.rules.simulation.replay_feed import feed_past
 from kvnode.client import Client
-from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
 WEEK: Final = timedelta(days=7)
 MAX_LINES: Final = 50
-MAX_NAMES: Final = 1_000
 
 
 async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
@@ -50,35 +45,14 @@ async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-async def names(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
-    """Resolve `names`, each a pair of a rule's ``in`` and a name, to lists of paths. Raises Failed."""
-    pairs = arguments.get("names")
-    if not (isinstance(pairs, list) and len(pairs) <= MAX_NAMES and all(map(_is_pair_of_texts, pairs))):
-        raise Failed("bad_request", f"names must be a list of up to {MAX_NAMES} pairs of texts")
-    root = RULES / ("page",)
-    rules = {place: root / (number,) for number, (place, _) in enumerate(pairs)}
-    config = Config(root, {path: {"in": place} for place, path in rules.items()}, await declarations(client))
-    return {"paths": [_meanings(config, rules[place], name) for place, name in pairs]}
-
-
-def _is_pair_of_texts(pair: Any) -> bool:
-    return isinstance(pair, list) and len(pair) == 2 and all(isinstance(text, str) for text in pair)
-
-
-def _meanings(config: Config, rule: Path, name: str) -> list[str]:
-    try:
-        return [str(path) for path in Names(config, rule).meanings(name)]
-    except AttributeProblem:  # the rule's own error says why
-        return []
-
-
 CALLS: Final = {
     "replay": replay,
-    "names": names,
     "describe": describe,
     "runs": runs,
+    "complaints": complaints,
     "form": form,
     "check": check,
+    "companions": companions,
     "scene": scene,
     "week": week,
     "remote": remote,

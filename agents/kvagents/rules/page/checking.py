@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 import msgspec
 
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
-from kvagents.framework.tree.reads import entries_below
+from kvagents.framework.tree.reads import entries_below, reading_at
 from kvagents.rules.checking.checks import problems_of, read_plan
 from kvagents.rules.page.reading import read_form
-from kvagents.rules.page.shapes import Form
+from kvagents.rules.page.recipes import limit_of, made_by, recipe_of
+from kvagents.rules.page.shapes import Branch, Form, OtherAction, WrittenCause
+from kvagents.rules.page.wording.complaints import complaint
+from kvagents.rules.page.wording.sentences import Meaning, meanings
 from kvagents.rules.page.writing import edited
-from kvagents.rules.parsing.catalogue import surroundings
+from kvagents.rules.parsing.catalogue import Catalogue, surroundings
 from kvagents.rules.parsing.files import merged
 from kvagents.rules.parsing.language import CAUSES
 from kvagents.rules.parsing.names import Names
@@ -22,7 +25,7 @@ from kvnode.client import Client
 from kvnode.client.house import house_zone
 from kvnode.core.path import Path, PathError
 from kvnode.data.text import yaml_text
-from kvnode.data.text.value_text import to_data
+from kvnode.data.text.value_text import parse_json, to_data
 from kvnode.data.text.yamlout import to_flow, to_yaml
 
 
@@ -48,27 +51,70 @@ class Draft(NamedTuple):
             return None
         return read_form(entry, names)
 
+    def meaning(self, entry: Mapping[str, Any], zone: str | None = None) -> Meaning:
+        """Word an entry, or a piece of one."""
+        return meanings(self.config(entry), [self.path], zone)[self.path]
+
+    def complaints(self, messages: Iterable[str]) -> list[dict[str, Any]]:
+        """Word the messages of the check."""
+        catalogue = Catalogue(self.config({}), self.path)
+        return [complaint(catalogue, message) for message in messages]
+
+    def twin(self, entry: Mapping[str, Any]) -> Path | None:
+        """For a new rule, return a rule beside it that is exactly the same."""
+        if self.path in self.entries:
+            return None
+        beside = (path for path in self.entries if path.parent == self.path.parent)
+        return next((path for path in beside if self.entries[path] == entry), None)
+
     def check(self, entry: Mapping[str, Any]) -> tuple[Plan[Rule], list[Problem]]:
         """Return the agent's plan with this rule, and the rule's problems."""
         plan = read_plan(self.config(entry))
         return plan, problems_of(plan, self.path)
 
 
+class _FilledRecipe(msgspec.Struct):
+    name: str
+    blanks: dict[str, Any]
+
+
 async def read_draft(client: Client, arguments: Mapping[str, Any]) -> Draft:
     """Read the surroundings of the rule at `path`. Raises Failed."""
+    path = _path_of_rule(arguments)
+    return Draft(path, await entries_below(client, Path(path[: len(RULES) + 1])), await surroundings(client))
+
+
+def _path_of_rule(arguments: Mapping[str, Any]) -> Path:
     try:
         path = Path.parse(str(arguments.get("path", "")))
     except PathError as error:
         raise Failed("bad_request", str(error)) from None
     if not (isinstance(arguments.get("entry"), dict) and path.is_below(RULES) and len(path) > len(RULES) + 1):
         raise Failed("bad_request", "path must be that of a rule, and entry its attributes")
-    return Draft(path, await entries_below(client, Path(path[: len(RULES) + 1])), await surroundings(client))
+    return path
 
 
 async def form(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
-    """Return the rule `entry` as a form, if it has one, and as text. Raises Failed."""
+    """Return the rule `entry` as text, and as a form and a recipe if it has those. Raises Failed."""
     draft = await read_draft(client, arguments)
-    return {"form": msgspec.to_builtins(draft.form(arguments["entry"])), "text": as_text(arguments["entry"])}
+    entry = arguments["entry"]
+    shown = draft.form(entry)
+    if shown is not None:
+        names = {key: entry[key] for key in ("in", "use") if key in entry}
+        for item, piece in _kept_pieces([*shown.causes, *shown.spans, *shown.do, *shown.otherwise]):
+            item.sentences = draft.meaning(names | piece).sentences
+    return {"form": msgspec.to_builtins(shown), "text": as_text(entry), "recipe": recipe_of(to_data(entry))}
+
+
+def _kept_pieces(items: Iterable[Any]) -> Iterator[tuple[WrittenCause | OtherAction, dict[str, Any]]]:
+    """Yield the items that a form only carries along, each with its piece of the rule."""
+    for item in items:
+        if isinstance(item, WrittenCause):
+            yield item, {item.key: parse_json(item.text) if item.is_json else item.text}
+        elif isinstance(item, OtherAction):
+            yield item, {"do": [parse_json(item.json)]}
+        elif isinstance(item, Branch):
+            yield from _kept_pieces([*(action for case in item.cases for action in case.actions), *item.otherwise])
 
 
 def as_text(entry: Mapping[str, Any]) -> str:
@@ -85,12 +131,13 @@ def as_text(entry: Mapping[str, Any]) -> str:
 
 
 async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
-    """Apply a `form` or a `text`, and the attributes in `more`, to `entry`. Return the result with its verdict."""
+    """Apply a `recipe`, a `form` or a `text`, and the attributes in `more`, to `entry`. Return it with its verdict."""
     draft = await read_draft(client, arguments)
     try:
         entry = _applied(draft, arguments)
     except (ValueError, RecursionError) as error:
-        return {"problem": str(error), "is_unfinished": isinstance(error, msgspec.ValidationError)}
+        (problem,) = draft.complaints([str(error)])
+        return {"problem": problem, "is_unfinished": isinstance(error, msgspec.ValidationError)}
     zone = await house_zone(client)
     plan, problems = draft.check(entry)
     for key in ("zone", "place"):
@@ -101,17 +148,20 @@ async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
                 entry[key] = known
                 plan, problems = draft.check(entry)
     mistakes = [problem for problem in problems if not problem.is_warning]
+    if twin := draft.twin(entry):
+        mistakes.append(Problem(draft.path, f"the same rule exists as {twin[-1]}"))
     if mistakes or draft.path not in plan.bindings:
         return {
             "entry": entry,
-            "problem": mistakes[0].message if mistakes else "the rule is empty",
+            "problem": draft.complaints([mistakes[0].message if mistakes else "the rule is empty"])[0],
             "is_unfinished": entry.keys().isdisjoint(CAUSES) or entry.keys().isdisjoint(("do", "else", "compute")),
             "needs_place": any(problem.key == "place" for problem in mistakes),
         }
     rule = plan.bindings[draft.path]
     return {
         "entry": entry,
-        "warnings": [problem.message for problem in problems],
+        "meaning": draft.meaning(entry, str(zone) if zone else None).row(),
+        "warnings": draft.complaints(problem.message for problem in problems),
         "rivals": rivals(rule, plan.bindings),
     }
 
@@ -122,6 +172,9 @@ def _applied(draft: Draft, arguments: Mapping[str, Any]) -> dict[str, Any]:
         entry = next(yaml_text.load_all(arguments["text"]), None) or {}
         if not isinstance(entry, dict):
             raise ValueError("expected attributes such as when: and do:")
+    elif arguments.get("recipe") is not None:
+        recipe = msgspec.convert(arguments["recipe"], _FilledRecipe)
+        entry = entry | made_by(recipe.name, recipe.blanks)
     elif arguments.get("form") is not None:
         before = draft.form(entry)
         if before is None:
@@ -129,6 +182,26 @@ def _applied(draft: Draft, arguments: Mapping[str, Any]) -> dict[str, Any]:
         entry = edited(entry, before, msgspec.convert(arguments["form"], Form))
     more = msgspec.convert(arguments.get("more", {}), dict[str, Any])
     return {key: value for key, value in (entry | more).items() if value is not None or key not in more}
+
+
+async def companions(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
+    """Return the `writes` that keep a thermostat's second rule in line with the thermostat's next `entry`.
+
+    An empty entry stands for its deletion. A second rule that was edited by itself stays as it is. A missing one is
+    added only to a new rule, or if the entry `is_recipe`. Raises Failed.
+    """
+    path = _path_of_rule(arguments)
+    second = path.parent / (f"{path[-1]}_limit",)
+    before = await reading_at(client, path)
+    present = await reading_at(client, second)
+    limit = limit_of(arguments["entry"])
+    if present is None:
+        is_wanted = limit is not None and (before is None or arguments.get("is_recipe"))
+        return {"writes": [{"path": str(second), "value": limit, "expect": []}] if is_wanted else []}
+    if before is None or present.value != limit_of(before.value) or present.value == limit:
+        return {"writes": []}
+    change = {"delete": True} if limit is None else {"value": limit}
+    return {"writes": [{"path": str(second), "expect": sorted(map(str, present.dots)), **change}]}
 
 
 def rivals(rule: Rule, rules: Mapping[Path, Rule]) -> list[dict[str, Any]]:

@@ -10,6 +10,7 @@ import msgspec
 
 from kvagents.framework import Config, Failed
 from kvagents.framework.tree.reads import entries_below
+from kvagents.rules.page.wording.complaints import complaint
 from kvagents.rules.page.wording.runs import Run, RunWording
 from kvagents.rules.page.wording.sentences import Meaning, meanings
 from kvagents.rules.parsing.catalogue import Catalogue, declarations
@@ -53,8 +54,19 @@ async def runs(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
 
 
 def _worded_runs(asked: Sequence[Run], tree: Mapping[Path, Any]) -> list[dict[str, Any]]:
-    catalogue = Catalogue(Config(RULES, {}, tree), RULES)
+    catalogue = _catalogue_of(tree)
     return [RunWording(catalogue, run).row() for run in asked]
+
+
+async def complaints(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
+    """Word the `messages` of the errors of rules. Raises Failed."""
+    messages = _listed(arguments, "messages", str)
+    catalogue = _catalogue_of(await declarations(client))
+    return {"complaints": [complaint(catalogue, message) for message in messages]}
+
+
+def _catalogue_of(tree: Mapping[Path, Any]) -> Catalogue:
+    return Catalogue(Config(RULES, {}, tree), RULES)
 
 
 def _listed(arguments: Mapping[str, Any], key: str, sort: type[T]) -> list[T]:

@@ -1,110 +1,133 @@
-// Recipes for common rules, and the fields for their blanks.
+// The fields for the blanks of each recipe. recipes.py makes the rules.
 
-import { household, keypadFor } from "../../words.js"; // web/static; this file is served below pages/NAME
+import { shownAs, unitOf } from "../../units.js"; // web/static; this file is served below pages/NAME
+import { keypadFor } from "../../words.js";
+import { Typed } from "./drafts.js";
+
+/**
+ * @typedef {object} Blank One with `kinds` is a point. The others have an `initial` number or text.
+ * @property {string} label
+ * @property {string[]} [kinds]
+ * @property {boolean} [isOutput]
+ * @property {number | string} [initial]
+ * @property {string} [type] of its input element
+ * @property {{unit?: string, min?: number, max?: number}} [range] of a number
+ */
 
 const SWITCHES = ["light", "switch", "fan"];
-const NOTIFY = "home.notify";
-const scale = () => (household?.fahrenheit ? { unit: " °F", band: 0.5, usual: 70 } : { unit: "", band: 0.3, usual: 21 });
-/** The temperature at which a thermostat switches, on one side of its goal. */
-const limit = (goal, side) => `${+(goal + side * scale().band).toFixed(2)}${scale().unit}`;
-/** After this time, a thermostat takes its heater back from a manual change. */
-const AGAIN = "10 min";
-/** Attributes that a rule may have beside those of its recipe. */
-const EXTRAS = ["zone", "rank", "paused", "enabled"];
+const usualDegrees = () => shownAs({ kind: "temperature", unit: "°C" })?.unit ?? "°C";
+/** @type {(label: string, kinds: string[]) => Blank} */
 const input = (label, kinds) => ({ label, kinds });
+/** @type {(label: string, kinds: string[]) => Blank} */
 const output = (label, kinds) => ({ label, kinds, isOutput: true });
+/** @type {(label: string, initial: number) => Blank} */
+const minutes = (label, initial) => ({ label, initial, range: { unit: "min", min: 0 } });
+/** @type {(label: string, initial: string) => Blank} */
+const clock = (label, initial) => ({ label, initial, type: "time" });
+const MESSAGE = { label: "Message", initial: "" };
 
-/** A blank with `kinds` is a point; the others have an `initial` number or text. `read` guesses those from a rule. */
-export const RECIPES = [
-  {
+/** @type {Record<string, {title: string, blanks: Record<string, Blank>}>} */
+export const RECIPES = {
+  light: {
     title: "Light on motion",
-    blanks: { sensor: input("Sensor", ["motion", "presence", "open"]), lamp: output("Light", ["light", "switch"]), minutes: { label: "Minutes until off", initial: 5, min: 0 } },
-    rule: ({ sensor, lamp, minutes }) => ({ use: { sensor, lamp }, while: "sensor", linger: `${minutes} min`, do: { lamp: true }, else: { lamp: false } }),
-    read: (rule) => ({ minutes: parseFloat(rule.linger) }),
+    blanks: {
+      sensor: input("Sensor", ["motion", "presence", "open"]),
+      lamp: output("Light", ["light", "switch"]),
+      minutes: minutes("Minutes until off", 5),
+    },
   },
-  {
+  thermostat: {
     title: "Thermostat",
-    blanks: { temp: input("Sensor", ["temperature"]), heater: output("Heater", SWITCHES), goal: { label: "Target temperature", get initial() { return scale().usual; } } },
-    rule: ({ temp, heater, goal }) => ({ use: { temp, heater }, while: `temp < ${limit(goal, -1)}`, until: `temp > ${limit(goal, 1)}`, repeat: AGAIN, do: { heater: true }, else: { heater: false } }),
-    read: (rule) => ({ goal: +(parseFloat(String(rule.while).split("<")[1]) + scale().band).toFixed(2) }),
+    blanks: {
+      temp: input("Sensor", ["temperature"]),
+      heater: output("Heater", SWITCHES),
+      goal: { label: "Target temperature", range: {} },
+    },
   },
-  {
+  time_switch: {
     title: "Time switch",
-    blanks: { device: output("Device", SWITCHES), from: { label: "From", initial: "18:00", type: "time" }, to: { label: "Until", initial: "23:00", type: "time" } },
-    rule: ({ device, from, to }) => ({ use: { device }, during: `${from}..${to}`, do: { device: true }, else: { device: false } }),
-    read: (rule) => /^(?<from>\d\d:\d\d)\.\.(?<to>\d\d:\d\d)$/.exec(rule.during)?.groups,
+    blanks: { device: output("Device", SWITCHES), begin: clock("From", "18:00"), end: clock("Until", "23:00") },
   },
-  {
+  blind: {
     title: "Move a blind every day",
-    blanks: { blind: output("Cover", ["cover"]), time: { label: "Time", initial: "07:00", type: "time" }, position: { label: "Percent open", initial: 100, min: 0 } },
-    rule: ({ blind, time, position }) => ({ use: { blind }, at: time, do: { blind: position } }),
-    read: (rule) => ({ time: /^\d\d:\d\d$/.exec(rule.at)?.[0], position: Number(rule.do?.blind) }),
+    blanks: {
+      blind: output("Cover", ["cover"]),
+      time: clock("Time", "07:00"),
+      position: { label: "Percent open", initial: 100, range: { unit: "%", min: 0, max: 100 } },
+    },
   },
-  {
+  left_open: {
     title: "Message if left open",
-    blanks: { door: input("Window or door", ["open"]), minutes: { label: "After minutes", initial: 10, min: 0 }, message: { label: "Message", initial: "" } },
-    rule: ({ door, minutes, message }) => ({ use: { door }, while: "door", for: `${minutes} min`, do: { event: { [NOTIFY]: message } } }),
-    read: (rule) => ({ minutes: parseFloat(rule.for), message: String(rule.do?.event?.[NOTIFY]) }),
+    blanks: { door: input("Window or door", ["open"]), minutes: minutes("After minutes", 10), message: MESSAGE },
   },
-  {
+  leak: {
     title: "Shut off at a leak",
-    blanks: { leak: input("Sensor", ["leak"]), valve: output("Valve", ["switch"]), message: { label: "Message", initial: "" } },
-    rule: ({ leak, valve, message }) => ({ use: { leak, valve }, level: "safety", while: "leak", do: { valve: false, event: { [NOTIFY]: { message, priority: "urgent" } } }, else: { valve: false } }),
-    read: (rule) => ({ message: String(rule.do?.event?.[NOTIFY]?.message) }),
+    blanks: { leak: input("Sensor", ["leak"]), valve: output("Valve", ["switch"]), message: MESSAGE },
   },
-];
+};
 
-const sorted = (_, value) => (value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort()) : value);
-
-export const isSame = (rule, other) => JSON.stringify(rule, sorted) === JSON.stringify(other, sorted);
-
-/** Return the second rule of a thermostat, for a heater that was switched on by hand. Any other rule has none. */
-export function limitOf({ use, until, enabled, do: actions }) {
-  if (!use?.temp || !use.heater || !/^temp >=? [-\d.]+( ?°[CF])?$/.test(until) || actions?.heater !== true) return undefined;
-  return { use: { temp: use.temp, heater: use.heater }, while: ["heater", until].join(" and "), for: AGAIN, repeat: AGAIN, do: { heater: false }, enabled };
-}
-
-/** Return the recipe that makes exactly this rule, with the values of its blanks, or undefined. */
-export function recognise(rule) {
-  const own = Object.fromEntries(Object.entries(rule).filter(([key]) => !EXTRAS.includes(key)));
-  if (limitOf(own)) own.repeat ??= AGAIN; // saving mends a thermostat of release 0.7
-  const guesses = RECIPES.map((recipe) => ({ recipe, given: { ...rule.use, ...recipe.read(rule) } }));
-  return guesses.find(({ recipe, given }) => Object.keys(recipe.blanks).every((key) => key in given) && isSame(recipe.rule(given), own));
+/**
+ * The degrees in which a thermometer is shown, and their spelling in a thermostat's rule, where plain °C are left out.
+ * @param {import("../../web/static/kvnode.js").Kv} kv
+ * @param {string} [thermometer]
+ */
+function degreesOf({ values }, thermometer = "") {
+  const what = values.about(thermometer);
+  const shown = ["°C", "°F"].includes(unitOf(what)) ? unitOf(what) : usualDegrees();
+  return { shown, written: shown === "°C" && !what.shown ? "" : shown };
 }
 
 /**
- * The fields of a recipe. `build` returns the attributes of the rule, or throws what is wrong.
+ * False for a thermostat whose rule has other degrees than its field would.
  * @param {import("../../web/static/kvnode.js").Kv} kv
- * @param {(typeof RECIPES)[0]} recipe
- * @param {Record<string, any>} given
- * @param {ReturnType<typeof import("./choices.js").choices>} fields
+ * @param {Record<string, any>} blanks
  */
-export function recipeFields(kv, recipe, given, fields) {
-  const { html, nothing, values, t } = kv;
-  const chosen = Object.fromEntries(Object.entries(given).map(([key, value]) => [key, values.plain(value)]));
+export const canShow = (kv, blanks) => !("goal" in blanks) || blanks.unit === degreesOf(kv, blanks.temp).written;
 
-  function field([key, blank]) {
-    const [id, initial] = [`blank-${key}`, given[key] ?? blank.initial];
-    const fits = (part) => blank.kinds.includes(part.kind) && (!blank.isOutput || !part.source || !!part.source.set);
-    const isNumber = typeof blank.initial === "number";
+/**
+ * The fields of a recipe. `filled` returns it for the server, with its numbers as they were typed.
+ * @param {import("../../web/static/kvnode.js").Kv} kv
+ * @param {string} name
+ * @param {Record<string, any>} given
+ * @param {import("./choices.js").Fields} fields
+ */
+export function recipeFields(kv, name, given, fields) {
+  const { html, nothing, t } = kv;
+  const blanks = Object.entries(RECIPES[name].blanks);
+  const usualGoal = usualDegrees() === "°F" ? 70 : 21;
+  const chosen = Object.fromEntries(
+    blanks.map(([key, blank]) => [key, given[key] ?? (key === "goal" ? usualGoal : blank.initial)]),
+  );
+
+  /** @param {[string, Blank]} entry */
+  function field([key, { label, kinds, isOutput, type, range }]) {
+    const id = `blank-${key}`;
+    const degrees = key === "goal" ? degreesOf(kv, chosen.temp).shown : undefined;
+    const give = (/** @type {string} */ text) => {
+      chosen[key] = range ? new Typed(text, { type: "number", label: t(label), unit: degrees, ...range }) : text;
+    };
+    /** @type {import("./choices.js").Fits} */
+    const fits = (part) => !!kinds?.includes(part.kind) && (!isOutput || !part.source || !!part.source.set);
+    const control = kinds
+      ? fields.deviceList({ id, fits, chosen: chosen[key], give })
+      : html`<input
+          id=${id}
+          required
+          type=${type ?? "text"}
+          inputmode=${range ? keypadFor(range.min) : nothing}
+          value=${fields.textOf(chosen[key])}
+          @input=${fields.on(give)}
+        />`;
     return html`<div class="field">
-      <label for=${id}>${t(blank.label)}</label>
-      ${blank.kinds
-        ? fields.deviceList({ id, name: key, fits, chosen: chosen[key], give: (path) => (chosen[key] = path) })
-        : html`<input id=${id} name=${key} required type=${blank.type ?? "text"} inputmode=${isNumber ? keypadFor(blank.min) : nothing} value=${isNumber ? values.number(initial, null) : initial} />`}
+      <label for=${id}>${t(label)}${degrees ? ` (${degrees})` : nothing}</label>${control}
     </div>`;
   }
 
   return {
-    draw: () => kv.repeat(Object.entries(recipe.blanks), ([key]) => `${recipe.title} ${key}`, field),
-    /** @param {FormData} form */
-    build(form) {
-      const entered = Object.entries(recipe.blanks).map(([key, blank]) => {
-        const value = typeof blank.initial === "number" ? kv.numberOf(form.get(key)) : form.get(key);
-        if (value === undefined) throw new Error(t("{text} is not a number.", { text: form.get(key) }));
-        return [key, value];
-      });
-      return recipe.rule(Object.fromEntries(entered));
-    },
+    draw: () => kv.repeat(blanks, (/** @type {[string]} */ [key]) => `${name} ${key}`, field),
+    filled: () => ({
+      name,
+      blanks: "goal" in chosen ? { ...chosen, unit: degreesOf(kv, chosen.temp).written } : chosen,
+    }),
   };
 }

@@ -127,6 +127,8 @@ class WrittenCause(Struct, tag="written"):
     key: Literal["when", "at", "during"]
     text: str
     is_json: bool = False
+    sentences: list[Any] = field(default_factory=list)
+    """Its meaning, which the editor shows in its place."""
 
 
 class Span(Struct, tag="span"):
@@ -195,6 +197,8 @@ class OtherAction(_Action, tag="other"):
 
     json: str
     whole: bool = False
+    sentences: list[Any] = field(default_factory=list)
+    """Its meaning, which the editor shows in its place."""
 
 
 class Case(Struct):

@@ -12,7 +12,7 @@ import { t } from "./words.js";
 
 /** @typedef {import("./phrases.js").Phrase} Phrase */
 /** @typedef {{of: string, value?: any, trouble?: string, is_answer?: boolean}} Input */
-/** @typedef {{why?: string, inputs?: Record<string, Input> | Input[], chose?: string[]}} Run */
+/** @typedef {{why?: string, inputs?: Record<string, Input> | Input[], chose?: string[], wrote?: object, sent?: object}} Run */
 /** @typedef {(path: string) => string | undefined} Called */
 
 const AUTHOR = "rules/";
@@ -46,23 +46,22 @@ export const speaker = (called) => ({
   title: (english) => inSentence(t(english)),
 });
 
-/** @type {Answers<Run, {reason: Phrase, inputs: {path?: string, says: Phrase}[]}>} */
+/** @typedef {{path?: string, says: Phrase}} Line */
+/** @type {Answers<Run, {reason: Phrase, inputs: Line[], outputs: Line[]}>} */
 const runs = new Answers(
-  async (asked) => (await load("calls/rules.runs", { method: "POST", body: { runs: asked } })).runs,
+  async (asked) => (await load("calls/rules.runs", { method: "POST", isReading: true, body: { runs: asked } })).runs,
   changed,
 );
 
 /**
- * The reason for a run, and its inputs. It is undefined until the server has answered.
+ * The reason for a run, its inputs, and what it has set or sent. It is undefined until the server has answered.
  * @param {Run} run as it is stored
  * @param {Called} called
  */
-export function runInWords({ why, inputs, chose }, called) {
-  const answer = runs.get({ why, inputs, chose }, live.losses);
+export function runInWords({ why, inputs, chose, wrote, sent }, called) {
+  const answer = runs.get({ why, inputs, chose, wrote, sent }, live.losses);
   if (!answer) return undefined;
   const words = speaker(called);
-  return {
-    reason: inWords(answer.reason, words),
-    inputs: answer.inputs.map(({ path, says }) => ({ path, text: inWords(says, words) })),
-  };
+  const line = (/** @type {Line} */ { path, says }) => ({ path, text: inWords(says, words) });
+  return { reason: inWords(answer.reason, words), inputs: answer.inputs.map(line), outputs: answer.outputs.map(line) };
 }

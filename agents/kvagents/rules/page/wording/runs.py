@@ -6,6 +6,8 @@ It needs only the trace, so it also works for a rule that has since been changed
 from __future__ import annotations
 
 import ast
+import json
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
@@ -25,11 +27,12 @@ from kvagents.rules.page.wording.phrases import (
     joined,
     moment,
     plain_words,
+    quoted,
     say,
     spans,
     value_of,
 )
-from kvagents.rules.page.wording.subjects import One, Scope, Subject, from_text, one_at
+from kvagents.rules.page.wording.subjects import Combined, One, Scope, Several, Subject, from_text, one_at, things
 from kvagents.rules.parsing.catalogue import Catalogue
 from kvagents.rules.parsing.every import read_schedule
 from kvagents.rules.parsing.recent import CALL, SINCE, Recent
@@ -58,6 +61,13 @@ _TROUBLES: Final[Mapping[str, str]] = {
     Quality.LOST: "{name} was out of contact",
     Quality.FAULT: "{name} had a fault",
 }
+_CHANGE_IN_TRIAL: Final = re.compile(r"([\w.:-]+) = (.+)")
+_HABIT_IN_TRIAL: Final = re.compile(r"the house regularly does this (.+?) ((?:before|after) the rule.*)")
+_HABITS: Final = {
+    "before the rule": "the house regularly does this {time} before the rule",
+    "after the rule's trigger": "the house regularly does this {time} after the rule is started",
+    "after the rule's last step": "the house regularly does this {time} after the last step of the rule",
+}
 
 
 class Input(Struct):
@@ -75,6 +85,8 @@ class Run(Struct):
     why: str = ""
     inputs: dict[str, Input] | list[Input] = field(default_factory=dict)
     chose: list[str] = field(default_factory=list)
+    wrote: dict[str, Any] = field(default_factory=dict)
+    sent: dict[str, Any] = field(default_factory=dict)
 
 
 class RunWording:
@@ -105,7 +117,7 @@ class RunWording:
         return from_text(self._catalogue, word) if "." in word else One(plain_words(word))
 
     def row(self) -> dict[str, Any]:
-        """Return the code and the phrase of its reason, and a phrase for each input."""
+        """Return the code and the phrase of its reason, and a phrase for each input and output."""
         inputs = self._run.inputs.values() if isinstance(self._run.inputs, dict) else self._run.inputs
         reasons = [self._reason(text) for text in (self._run.why, *self._run.chose) if text]
         lines = [self._input(given) for given in inputs]
@@ -113,14 +125,40 @@ class RunWording:
             "code": read_reason(self._run.why)[0].name.lower(),
             "reason": joined(reasons, "; "),
             "inputs": [line for number, line in enumerate(lines) if line not in lines[:number]],
+            "outputs": list(self._outputs()),
         }
+
+    def _outputs(self) -> Iterator[dict[str, Any]]:
+        for path, value in self._run.wrote.items():
+            if isinstance(output := from_text(self._catalogue, path), One):
+                words = say("{name} was set to {value}", name=output.name, value=value_of(value, output.point))
+                yield {"path": path, "says": words}
+        for path, event in self._run.sent.items():
+            text = event.get("message") if isinstance(event, dict) else event
+            if isinstance(text, str):
+                yield {"says": say("sent {message}", message=quoted(text))}
+            elif isinstance(target := from_text(self._catalogue, path), One):
+                yield {"says": say("{name} was triggered", name=target.name)}
 
     def _reason(self, text: str) -> Phrase:
         code, subject = read_reason(text)
         try:
-            return _PLAIN.get(code) or self._with_subject(code, subject)
+            return self._of_trial(text) or _PLAIN.get(code) or self._with_subject(code, subject)
         except (AttributeProblem, ExpressionError, MomentError):  # a logbook shortens a long reason
             return say("for a reason that is no longer known")
+
+    def _of_trial(self, text: str) -> Phrase | None:
+        """Word the causes that only the differences of a trial have."""
+        if (habit := _HABIT_IN_TRIAL.fullmatch(text)) and habit[2] in _HABITS:
+            return say(_HABITS[habit[2]], time=habit[1])
+        change = _CHANGE_IN_TRIAL.fullmatch(text)
+        if change is None or not isinstance(source := from_text(self._catalogue, change[1]), One):
+            return None
+        with suppress(ValueError):  # a long value is cut short
+            return say(
+                "when {name} becomes {value}", name=source.name, value=value_of(json.loads(change[2]), source.point)
+            )
+        return say("when {name} changes", name=source.name)
 
     def _with_subject(self, code: Because, subject: str) -> Phrase:
         if code is Because.AT:
@@ -158,7 +196,7 @@ class RunWording:
 
     def _found(self, subject: Subject, given: Input) -> Phrase:
         try:
-            name = self._wording.name_of(subject)
+            name = self._name(subject)
             if given.trouble or given.value is None:
                 return _trouble(name, given.trouble)
             if isinstance(given.value, bool) and not isinstance(subject, One):
@@ -169,6 +207,13 @@ class RunWording:
         if given.value is True and point is not None and point.kind_name == "button":
             return say("{name} was pressed", name=name)
         return _was(name, value_of(given.value, point))
+
+    def _name(self, subject: Subject) -> Phrase:
+        if isinstance(subject, Several) and subject.how in ("any", "all"):
+            return joined((member.name for member in subject.members), "or")
+        if isinstance(subject, Combined) and subject.how in ("any", "all"):
+            return say("any {things}", things=things(subject.selection))
+        return self._wording.name_of(subject)
 
     def _of_the_past(self, past: Recent, given: Input) -> Phrase:
         source = one_at(self._catalogue, past.path)

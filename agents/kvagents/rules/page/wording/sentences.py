@@ -94,7 +94,8 @@ class _RuleWording:
 
     def _find(self, word: str) -> Subject | None:
         is_field = word.startswith(FIELD) and bool(self._changes)
-        if is_field or not self._names.is_input(word):
+        is_cause = word == CAUSE and not self._names.is_known(word)  # a piece of a rule lacks the causes
+        if is_field or is_cause or not self._names.is_input(word):
             return None
         subject = in_rule(self._names, word)
         members = subject.members if isinstance(subject, Several) else [subject]

@@ -127,6 +127,11 @@ def sample_of(catalogue: Catalogue, selection: str) -> Point | None:
     return points_of_kind.point(Path((word,)))
 
 
+def name_of_rule(name: object) -> str:
+    """Name a rule, given its name within its agent."""
+    return readable([str(name).rpartition(".")[2]])
+
+
 def things(selection: str) -> Phrase:
     """Name a member of a selection, as in "light in Den"."""
     word, is_by_kind, place = selection.partition(" in ")
