@@ -1,18 +1,26 @@
-"""Makes the rules behind a scene, a week and a remote, each with the helper that it needs."""
+"""Makes the rules behind a scene, a week and a remote, each with the helper that it needs.
+
+Each call can be repeated: if the house has what it asks for, it changes nothing, and answers with an empty `undo`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from functools import wraps
 from itertools import count
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework import Failed, values_below
+from kvagents.framework import Config, Failed, values_below
 from kvagents.framework.toolbox.text import underscored
 from kvagents.framework.toolbox.undoing import write_undoably
+from kvagents.framework.tree.reads import reading_at
+from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.parsing.rule import RULES
-from kvnode.client import ABSENT, Client, Put
+from kvagents.rules.parsing.weeks import followers
+from kvnode.client import ABSENT, CasFailed, Client, Put
 from kvnode.client.house import house_zone
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
@@ -32,6 +40,7 @@ _IN_A_SCENE: Final = {
     "cover": ("position", "tilt"),
 }
 """The parts that a scene keeps, by type of device. A plug may feed the freezer, and is left alone."""
+_TRIES: Final = 3
 _ONE_REPORT: Final = timedelta(seconds=2)
 _NEVER: Final = datetime.min.replace(tzinfo=UTC)
 _GESTURES: Final = {
@@ -51,6 +60,8 @@ _DIMMING: Final = {
     "darker": ("level <= 5", "max(level - 10, 5)"),
 }
 
+_Call = Callable[[Client, dict[str, Any]], Awaitable[dict[str, Any]]]
+
 
 class _House(NamedTuple):
     """The devices, the paths that are in use, and the root and shared attributes of the agent that gets new rules."""
@@ -60,6 +71,21 @@ class _House(NamedTuple):
     root: Path
     shared: Mapping[str, Any]
     household: Household
+    rules: Mapping[Path, Mapping[str, Any]]
+    declared: Mapping[Path, Any]
+
+    def weeks_of(self, point: Path) -> list[tuple[Path, bool]]:
+        """Return the weeks that rules pass on to a point, each with True if its rule is enabled."""
+        weeks = []
+        for root in {Path(path[: len(RULES) + 1]) for path in self.rules}:
+            own = {path: entry for path, entry in self.rules.items() if path.is_below(root)}
+            config = Config(root, own, self.declared)
+            all_enabled = config.with_entries({path: {**entry, "enabled": True} for path, entry in own.items()})
+            for rule in read_plan(all_enabled).bindings.values():
+                for week in rule.weeks:
+                    if any(write.path == point for write in followers(rule, week)):
+                        weeks.append((week, config.attribute(rule.path, "enabled") is not False))
+        return weeks
 
     def lets_in(self, device: Device) -> bool:
         """Return True for an entrance, and for a device that may open one through its members or through a rule."""
@@ -85,7 +111,8 @@ class _House(NamedTuple):
 
 async def _read_house(client: Client) -> _House:
     points = Points()
-    for path, value in (await declarations(client)).items():
+    declared = await declarations(client)
+    for path, value in declared.items():
         points.take(path, value)
     entries = await values_below(client, RULES)
     running = await values_below(client, STATUS / "rules")
@@ -93,11 +120,22 @@ async def _read_house(client: Client) -> _House:
         points.take(path, status)
     names = [path[2] for path in entries if len(path) > 2] + [path[4] for path in running if len(path) > 4]
     root = RULES / ("house" if "house" in names or not names else names[0],)
-    shared = entries.get(root)
+    rules = {path: entry for path, entry in entries.items() if len(path) > len(RULES) and isinstance(entry, dict)}
     taken = {*entries, *points.abouts, *points.sources}
-    return _House(
-        WithGroups(points).devices(), taken, root, shared if isinstance(shared, dict) else {}, Household(points)
-    )
+    return _House(WithGroups(points).devices(), taken, root, rules.get(root, {}), Household(points), rules, declared)
+
+
+def _looking_again(make: _Call) -> _Call:
+    """Repeat a call whose paths another has taken meanwhile. That may have been its twin, whose work it then finds."""
+
+    @wraps(make)
+    async def call(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
+        for _ in range(_TRIES - 1):
+            with suppress(CasFailed):
+                return await make(client, arguments)
+        return await make(client, arguments)
+
+    return call
 
 
 def _new_name(text: str) -> str:
@@ -110,6 +148,7 @@ async def _create(client: Client, entries: Mapping[Path, Any]) -> list[dict[str,
     return undo
 
 
+@_looking_again
 async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     """Save the lamps, fans and blinds of `room` as a scene, which is called `name` with a number. Raises Failed."""
     house = await _read_house(client)
@@ -131,6 +170,9 @@ async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
             f"a scene saves how the lamps, fans and blinds in {room} are set, but none has reported its state; "
             "switch one on and try again",
         )
+    for device in neighbours:
+        if {"when": str(device.path), "do": values} in house.rules.values():
+            return {"path": str(device.path), "name": device.name, "left_out": left_out, "undo": []}
     names = (f"{arguments.get('name', 'Scene')} {number}" for number in count(1))
     name = next(name for name in names if all(device.name != name for device in neighbours))
     slug = _new_name(f"{room} {name}")
@@ -179,6 +221,7 @@ def _within(state: PointState, value: Any) -> Any:
     return min(max(value, value if low is None else low), value if high is None else high)
 
 
+@_looking_again
 async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     """Let the point at `path` follow a new `week`. `zone` counts if the house has none. Raises Failed."""
     house = await _read_house(client)
@@ -199,6 +242,12 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         text = week_text(week_of(arguments.get("week"), domain).slots)
     except Misfit as error:
         raise Failed("bad_request", str(error)) from None
+    for path, is_enabled in house.weeks_of(part.path):
+        present = await reading_at(client, path)
+        if is_enabled and present is not None and present.value == text:
+            return {"path": str(path), "undo": []}
+        advice = "change that one, or switch on or delete its rule"
+        raise Failed("bad_request", f"{device.name} follows a week already; {advice}")
     slug = _new_name(" ".join(map(str, device.path[1:])))
     path = house.free(Path((device.path[0], "weeks")), slug)
     rule: dict[str, Any] = {"when": str(path), "do": {str(part.path): {"expr": "value"}}}
@@ -213,6 +262,7 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     return {"path": str(path), "undo": await _create(client, entries)}
 
 
+@_looking_again
 async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     """Let the keys of `remote` switch `lamp`, and dim it if both can. Raises Failed."""
     house = await _read_house(client)
@@ -222,10 +272,19 @@ async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     rules = dict(_remote_rules(sender, lamp))
     if not rules:
         raise Failed("bad_request", f"{sender.name} has no keys")
-    entries = {house.root / (_new_name(f"{sender.name} {lamp.name} {does}"),): rule for does, rule in rules.items()}
-    if any(path in house.taken for path in entries):
-        raise Failed("bad_request", f"{sender.name} controls {lamp.name} already")
-    return {"does": list(rules), "undo": await _create(client, entries)}
+    name = _new_name(f"{sender.name} {lamp.name}")
+    entries = {
+        house.free(house.root, f"{name}_{does}"): rule
+        for does, rule in rules.items()
+        if not any(_is_same_tie(rule, other) for other in house.rules.values())
+    }
+    return {"does": list(rules), "undo": await _create(client, entries) if entries else []}
+
+
+def _is_same_tie(rule: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+    """Return True if two rules let the same key act on the same lamp, even if one has been edited since."""
+    is_on_same_key = other.get("when") == rule["when"] and str(other.get("if")).startswith(rule["if"])
+    return is_on_same_key and other.get("use") == rule["use"]
 
 
 def _keys(sender: Device) -> dict[str, dict[str, str]]:
