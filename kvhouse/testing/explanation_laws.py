@@ -1,4 +1,4 @@
-"""Each explanation names the true cause. Pure; it shares no code with nodes or agents.
+"""Each explanation names the true cause, and the logbook lacks none. Pure; it shares no code with nodes or agents.
 
 A device knows what has moved it: a hand, a loss of power, an obstacle, its limit, its group, or a write.
 ``causes`` knows why a write was made. An explanation may name any move since the last other value that the house has
@@ -10,15 +10,16 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from itertools import pairwise
-from typing import Any, Final
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
 
 from .cause_laws import OUTPUTS, _fits
 from .causes import ECHO_S, Cause, causes_of, is_confirmed
 from .demands import Demands
-from .journal import Journal, Told
-from .laws import POLL_S, REACTION_S, ROUNDING_S, _channels
+from .journal import OVERRULED, Journal, Told
+from .laws import POLL_S, REACTION_S, ROUNDING_S, _channels, _is_locked
 from .routes import Route
-from .wiring import Move
+from .wiring import Channel, Move
 
 UNKNOWN: Final = "unknown"
 _FAIL_SAFE: Final = "fail-safe"
@@ -51,6 +52,18 @@ _REQUESTS: Final = ("set", "lease", "hold", "rule", "time", "safety rule")
 _MOTORS: Final = ("blind", "door")
 _KEEP_RECORDS: Final = ("refuses", "clock", "garbles")
 """The faults that keep no agent from seeing and recording the effect of its write."""
+_STORED_S: Final = 120.0
+"""A line of the logbook is on the disk and at the other hosts within this time."""
+_ONE_TRAVEL_S: Final = 30.0 + REACTION_S
+"""A motor or a dimmer that someone moves again within this time may have only one line."""
+
+
+class _Rest(NamedTuple):
+    """A value that an output has kept for long enough to be seen."""
+
+    begin: float
+    end: float
+    value: Any
 
 
 def explanations_are_true(journal: Journal) -> Iterator[str]:
@@ -61,12 +74,53 @@ def explanations_are_true(journal: Journal) -> Iterator[str]:
             yield f"{said} {told.author}".rstrip() + f", instead of: {', '.join(sorted(true))}"
 
 
-LAWS: Final = (explanations_are_true,)
+def changes_are_logged(journal: Journal) -> Iterator[str]:
+    """In a healthy house, the logbook has a line for each value at which an output has come to rest."""
+    if journal.recorded is None or any(fault.kind == "clock" for fault in journal.faults):
+        return
+    for channel in _channels(journal, "relay", "setpoint", "blind"):
+        lines = sorted((told for told in journal.logbook if told.path == channel.path), key=attrgetter("time"))
+        for before, rest in pairwise(_rests(channel, journal.end)):
+            if rest.value == before.value or journal.troubles(before.begin, rest.begin + _STORED_S):
+                continue
+            logged = [told.value for told in lines if before.end - ROUNDING_S <= told.time < rest.end - ROUNDING_S]
+            if not logged or not _is_near(channel, rest.value, logged[-1]):
+                yield f"the logbook has no line for {channel.path} = {rest.value} at {rest.begin:.1f} s"
+
+
+def agreement_is_not_overruled(journal: Journal) -> Iterator[str]:
+    """In a healthy house, no "off" is shown as overruled at a relay that a safety rule has switched off."""
+    for look in journal.looks:
+        for told in look.told:
+            if told.cause != OVERRULED or told.value is not False or journal.troubles(0, told.time):
+                continue
+            channel = journal.channels[told.path]
+            is_off = not any(channel.between(told.time - REACTION_S, told.time))
+            if is_off and _is_locked(journal, channel, 0, told.time) and not journal.trials:
+                yield f"{told.reader} calls false overruled at {told.time:.1f} s, although {told.path} is off"
+
+
+LAWS: Final = (explanations_are_true, changes_are_logged, agreement_is_not_overruled)
+
+
+def _rests(channel: Channel, end: float) -> Iterator[_Rest]:
+    for move, after in pairwise([*channel.moves, Move(end, None, "agent")]):
+        may_go_on = channel.role != "relay" and after.cause != "agent"
+        if after.time - move.time > (_ONE_TRAVEL_S if may_go_on else REACTION_S):
+            yield _Rest(move.time, after.time, move.value)
+
+
+def _is_near(channel: Channel, true: Any, shown: Any) -> bool:
+    if channel.attributes.get("contacts"):
+        return bool(true) == bool(shown) or shown not in (0, 100)
+    if channel.attributes.get("kind") == "brightness":  # it is reported one step off
+        return true in (shown, shown - 1)
+    return bool(true == shown)
 
 
 def judged(journal: Journal) -> Iterator[tuple[Told, set[str]]]:
     """Yield each explanation of an output, with the causes that it may rightly name."""
-    all_told = [(told, look.host) for look in journal.looks for told in look.told]
+    all_told = [(told, look.host) for look in journal.looks for told in look.told if told.cause != OVERRULED]
     if not any(fault.kind == "clock" for fault in journal.faults):  # the time of a line is that of its host
         all_told += [(told, "") for told in journal.logbook]
     for channel in _channels(journal, *OUTPUTS):
@@ -127,11 +181,7 @@ class _History:
         return ends[-1]
 
     def _is_near(self, true: Any, shown: Any) -> bool:
-        if self._channel.attributes.get("contacts"):
-            return bool(true) == bool(shown) or shown not in (0, 100)
-        if self._channel.attributes.get("kind") == "brightness":  # it is reported one step off
-            return true in (shown, shown - 1)
-        return bool(true == shown)
+        return _is_near(self._channel, true, shown)
 
     def of_move(self, move: Move, rule: str) -> set[str]:
         """Return the explanations that are true of a move. A rule's is true only of the one named `rule`."""

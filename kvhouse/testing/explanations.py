@@ -12,13 +12,14 @@ from kvnode.cli.commands.why_agents import logbook_of
 from kvnode.cli.commands.why_answer import answer
 from kvnode.cli.commands.why_cause import cause_in
 from kvnode.client import PointState, Reading
+from kvnode.client.points import as_reported
 from kvnode.core.path import ROOT, Path
 from kvnode.model.holds import HOLDS, Decision
-from kvnode.model.outcomes import record_of
+from kvnode.model.outcomes import Outcome, record_of
 from kvnode.model.points import Points
 
 from .house import House
-from .journal import Told
+from .journal import OVERRULED, Told
 
 MOST_LINES: Final = 5_000
 _WORDINGS: Final = {
@@ -42,7 +43,7 @@ _WORDINGS: Final = {
 
 
 def told_by_why(house: House, points: Points, readings: Mapping[Path, Reading], now: datetime) -> Iterator[Told]:
-    """Yield the answer of ``kv why`` for each fresh output, and the person's choice that it shows."""
+    """Yield the answer of ``kv why`` for each fresh output, with the person's choice and the overruled command."""
     for text in house.channels:
         state = _state_of(Path.parse(text), points, readings, now)
         if state is None or state.reading is None or not state.verdict.is_fresh:
@@ -52,6 +53,8 @@ def told_by_why(house: House, points: Points, readings: Mapping[Path, Reading], 
         yield _told(house.age_s, "kv why", text, version.value, answer(version, cause, now, UTC))
         if cause.decision.get("level") == "choice" and cause.decision["value"] is not None:
             yield Told(house.age_s, "kv why", text, cause.decision["value"], "choice", cause.decision["who"])
+        if cause.command is not None and cause.result is not None and cause.result.outcome is Outcome.OVERRULED:
+            yield Told(house.age_s, "kv why", text, cause.command.value, OVERRULED)
 
 
 async def told_by_logbook(house: House) -> list[Told]:
@@ -78,7 +81,7 @@ def _state_of(path: Path, points: Points, readings: Mapping[Path, Reading], now:
     safety = None
     if decision is not None and decision.safety is not None:
         safety = readings.get(HOLDS / (decision.via or source.set) / (decision.safety,))
-    result = None if command is None else points.result(path, command, now)
+    result = None if command is None else as_reported(points.result(path, command, now), command, reading)
     return PointState(points.point(path), reading, points.judge(path, reading, now), command, result, decision, safety)
 
 

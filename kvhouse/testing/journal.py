@@ -60,6 +60,10 @@ class Command(NamedTuple):
     host: str = ""
 
 
+OVERRULED: Final = "overruled"
+"""In place of a cause, this marks the value of a command that is shown as overruled."""
+
+
 class Told(NamedTuple):
     """An explanation that a `reader` gave for the value of an output: the `cause` that it names, and its `author`."""
 

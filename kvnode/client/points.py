@@ -318,19 +318,20 @@ async def read_point(client: Entries, path: Path) -> PointState:
     result = None if command is None else points.result(path, command, now)
     if result is not None and command is not None and _awaits_its_agent(points, path, command, now):
         result = Result(Outcome.PENDING, result.message)
-    if result is not None and command is not None and _is_met_anyway(command, result, reading):
-        result = Result(Outcome.DONE)
-    return PointState(point, reading, verdict, command, result, decision, safety)
+    return PointState(point, reading, verdict, command, as_reported(result, command, reading), decision, safety)
 
 
-def _is_met_anyway(command: Reading, result: Result, reading: Reading | None) -> bool:
-    """Return True for a rule's wish that has given way to a choice of the same value, which nobody calls overruled.
+def as_reported(result: Result | None, command: Reading | None, reading: Reading | None) -> Result | None:
+    """Return the outcome of a command, but ``done`` for a rule's wish that has given way to the same value.
 
-    The record says so all the same, since the choice stays in force.
+    The record calls such a wish overruled, since the person's choice stays in force.
     """
+    if result is None or command is None:
+        return result
     is_overruled_wish = result.outcome is Outcome.OVERRULED and Mark.of(command.author).intent is Intent.WISH
     has_the_value = reading is not None and reading.value == command.value
-    return is_overruled_wish and has_the_value and result not in (DEPOSED, HELD_BACK)
+    is_met = is_overruled_wish and has_the_value and result not in (DEPOSED, HELD_BACK)
+    return Result(Outcome.DONE) if is_met else result
 
 
 def _awaits_its_agent(points: Points, path: Path, command: Reading, now: datetime) -> bool:

@@ -8,6 +8,7 @@ import pytest
 
 from kvhouse.testing import injection, play
 from kvhouse.testing.explanation_laws import explanations_are_true
+from kvhouse.testing.journal import OVERRULED
 from kvhouse.testing.scenario import LawsBroken
 from kvhouse.testing.search import breaches
 from kvnode.model.causes import Reason
@@ -68,7 +69,7 @@ def test_each_change_is_logged_with_its_cause(story: str, bus: str) -> None:
 
 def test_an_agent_without_a_node_records_why_it_has_fallen_back() -> None:
     journal = play(house("set home.valve true; run 10 s; stop node@pi; run 20 s; start node@pi", "modbus"))
-    causes = (told.cause for look in journal.looks for told in look.told if told.cause != "choice")
+    causes = (told.cause for look in journal.looks for told in look.told if told.cause not in ("choice", OVERRULED))
     assert [cause for cause, _ in groupby(causes)][-2:] == ["person", "fail-safe without a node"]
 
 
@@ -151,3 +152,26 @@ BUGS = {
 def test_the_law_catches_a_false_explanation(story: str, bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
     plant(bug, monkeypatch)
     assert [broken.law for broken in breaches(house(STORIES[story][0], "mqtt"))] == [LAW]
+
+
+GUST = """
+    blind home.blind.position on bus
+    entry agent.rules.house.storm {level: safety, while: home.dry, do: {home.blind.position: 100}}
+    run 10 s; set home.blind.position 20; run 40 s; turn home.dry true; run 35 s; turn home.dry false; run 40 s
+"""
+
+
+def test_a_line_that_is_taken_for_a_step_of_a_travel_breaks_a_law(monkeypatch: pytest.MonkeyPatch) -> None:
+    def broken() -> set[str]:
+        return {breach.law for breach in breaches(house(GUST, "mqtt"))}
+
+    assert "changes_are_logged" not in broken()
+    monkeypatch.setattr("kvagents.series.logbook_reader.continues", lambda line, *_: line.cause == "hold_ended")
+    assert "changes_are_logged" in broken()
+
+
+def test_an_agreeing_off_that_is_called_overruled_breaks_a_law(monkeypatch: pytest.MonkeyPatch) -> None:
+    leak = "set home.valve true; run 10 s; turn home.leak true; run 10 s; set home.valve false; run 20 s"
+    assert breaches(house(leak, "mqtt")) == []
+    monkeypatch.setattr(f"{DRIVING}.safety.Safety.agrees", lambda *_: False)
+    assert "agreement_is_not_overruled" in {breach.law for breach in breaches(house(leak, "mqtt"))}
