@@ -7,6 +7,7 @@ A command is a write to a point's command path, SRC. The device's agent records 
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, Protocol, Self
@@ -18,6 +19,7 @@ from .quality import DISABLED, Verdict
 from .sources import Quality, Source, agent_path
 
 COMMANDS: Final = Path(("@", "commands"))
+_RULE_AS_AUTHOR: Final = r"(?<![^\s(])(?<!agent )(rule )?rules/"
 
 
 class Outcome(StrEnum):
@@ -92,7 +94,7 @@ class Result:
 
     def __str__(self) -> str:
         word = "still trying" if self.is_retried else str(self.outcome)
-        return f"{word}: {self.message}" if self.message else word
+        return f"{word}: {in_words(self.message)}" if self.message else word
 
 
 ON_ITS_WAY: Final = Result(Outcome.SENT, "the device may take a while")
@@ -150,6 +152,11 @@ def holder_of(command: Command) -> str | None:
 def unmarked(author: str) -> str:
     """Return an author without the marks in brackets that follow it, such as the turn that it answers."""
     return author.partition(" [")[0]
+
+
+def in_words(text: str) -> str:
+    """Name the rules in an author or a message as ``kv rules`` does: ``rules/house.hall`` is the rule house.hall."""
+    return re.sub(_RULE_AS_AUTHOR, lambda found: found[1] or "the rule ", text)
 
 
 def record_of(source: Source) -> Path | None:

@@ -132,8 +132,8 @@ def test_the_story_of_the_house_which_goes_on_until_ctrl_c(tmp_path: Path) -> No
         _, err = demo.communicate()
     assert (demo.returncode, err) == (0, "")
     assert [int(n) for n in re.findall(r"^(\d)\. ", out, re.MULTILINE)] == list(range(1, 6))
-    assert "by rules/house.hall" in out
-    assert out.count("overruled: the safety rule rules/house.storm holds it") == 2
+    assert "by the rule house.hall" in out
+    assert out.count("overruled: the safety rule house.storm holds it") == 2
     assert list(tmp_path.iterdir()) == []
     assert _children(str(tmp_path)) == []
 

@@ -46,7 +46,7 @@ def test_from_the_lamp_to_the_rule(kv: Kv, fake: FakeClient) -> None:
     assert "(while motion and lux < 20)" in lines[0]
     command, outcome, rule, motion = lines[-4:]
     assert outcome.startswith("  outcome   sent")
-    assert command.startswith("  command   home.hall.lamp.set = true  (by rules/house.hall, ")
+    assert command.startswith("  command   home.hall.lamp.set = true  (by the rule house.hall, ")
     assert rule == "  rule      house.hall: while motion and lux < 20"
     assert motion.startswith("    motion = true  (home.hall.motion, onewire/house, ")
 

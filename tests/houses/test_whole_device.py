@@ -13,6 +13,7 @@ from kvhouse.testing.house import House, run_house
 from kvnode.cli.commands.why import _logged, _past_lines
 from kvnode.cli.commands.why_answer import answer
 from kvnode.cli.commands.why_cause import cause_of
+from kvnode.cli.errors import CliError
 from kvnode.core.path import Path
 
 pytestmark = pytest.mark.slow
@@ -20,6 +21,7 @@ pytestmark = pytest.mark.slow
 LAMP, LEVEL, VALVE = "home.lamp", "home.lamp.brightness", "home.valve"
 RULES = {
     "agent.rules.house.night": {"while": "home.dark", "do": {LEVEL: 20}},
+    "agent.rules.house.fire": {"level": "safety", "while": "home.fire", "do": {LAMP: False}},
     "agent.rules.house.leak": {"level": "safety", "while": "home.leak", "do": {VALVE: False}, "else": {VALVE: False}},
 }
 
@@ -33,7 +35,8 @@ def lived(story: Callable[[House], Awaitable[None]]) -> None:
         await house.wire("relay", VALVE, "bus", {"kind": "switch"})
         await house.wire("contact", "home.dark", "bus", {})
         await house.wire("contact", "home.leak", "bus", {"kind": "leak"})
-        await house.load(RULES)
+        await house.wire("contact", "home.fire", "bus", {})
+        await house.load(RULES | {"@.about.home.all": {"members": [Path.parse(LAMP), Path.parse(VALVE)]}})
         for kind in ("rules", "series"):
             await house.add_agent(kind, "house", "pi")
         await anyio.sleep(20)
@@ -64,6 +67,12 @@ async def why(house: House, text: str) -> str:
         return without_times(answer(version, await cause_of(kv, Path.parse(text), version), house.now, UTC))
 
 
+async def details(house: House, text: str) -> str:
+    async with house.client() as kv:
+        cause = await cause_of(kv, Path.parse(text), (await kv.get(text)).siblings[0])
+    return "\n".join(cause.lines(house.now))
+
+
 async def why_at(house: House, text: str, time: datetime) -> str:
     async with house.client() as kv:
         return without_times(_past_lines(await _logged(kv, Path.parse(text), time), UTC)[0])
@@ -89,6 +98,29 @@ def test_a_lamp_that_a_rule_has_dimmed():
     lived(story)
 
 
+def test_a_hold_on_another_part_is_not_the_reason_for_this_one():
+    async def story(house: House) -> None:
+        await turn(house, "home.dark", True)
+        await turn(house, "home.fire", True)
+        own, other = (await why(house, LEVEL)).split("; ", 1)
+        assert own == "the rule house.night set it (while home.dark)"
+        assert other.startswith("its switch is false: the safety rule house.fire holds it at false")
+        assert "the safety rule house.fire holds it, by keeping home.lamp.set at false" in await details(house, LEVEL)
+
+    lived(story)
+
+
+def test_a_group_is_explained_by_its_members():
+    async def story(house: House) -> None:
+        async with house.client() as kv:
+            cause = await cause_of(kv, Path.parse("home.all"), None)
+        assert cause.row() == {"origin": {"reason": "members"}, "members": [LAMP, VALVE]}
+        with pytest.raises(CliError, match=f"one of them: {LAMP}, {VALVE}"):
+            await why_at(house, "home.all", house.now)
+
+    lived(story)
+
+
 def test_one_act_is_named_once():
     async def story(house: House) -> None:
         async with house.client() as kv:
@@ -106,7 +138,7 @@ def test_nothing_that_agrees_with_a_safety_rule_is_called_overruled():
         assert await command(house, VALVE, True) == "overruled"
         refused = await why(house, VALVE)
         assert refused.endswith("(overruled: the safety rule house.leak holds it)")
-        assert "rules/" not in refused
+        assert "rules/" not in await details(house, VALVE)
         assert await command(house, VALVE, False) == "done"
         assert "overruled" not in await why(house, VALVE)
         await turn(house, "home.leak", False)

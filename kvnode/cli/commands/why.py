@@ -19,10 +19,11 @@ from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 from kvnode.model.causes import KVNODE, Attribution, Reason
 from kvnode.model.holds import DEVICE
+from kvnode.model.outcomes import in_words
 
 from .history import is_recorded, no_past, shown, time_in
 from .why_answer import about_part, answer, clock, sentence, writer_of
-from .why_cause import cause_of, in_words
+from .why_cause import Cause, cause_of
 
 if TYPE_CHECKING:
     from kvnode.cli.output.render import Output
@@ -75,7 +76,7 @@ async def why(console: Console, path: Path, at: str | None) -> None:
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
     from kvnode.client.house import house_zone
-    from kvnode.client.points import main_part, members_of
+    from kvnode.client.points import main_part
 
     out = console.output()
     async with console.client() as client:
@@ -86,10 +87,10 @@ async def why(console: Console, path: Path, at: str | None) -> None:
             out.one(line, lambda: "\n".join(_past_lines(line, zone)))
             return
         found = await client.history(path, limit=LIMIT)
-        if not found.current and (members := await members_of(client, path)):
-            await _explain_group(out, client, found, members)
-            return
         cause = await cause_of(client, path, found.current[0].version if found.current else None)
+        if cause.members:
+            await _explain_group(out, client, found, cause)
+            return
         past = None
         if out.human and not found.past:
             past = no_past(found, is_recorded=await is_recorded(client, found))
@@ -105,29 +106,34 @@ async def why(console: Console, path: Path, at: str | None) -> None:
     out.one(row, lambda: "\n".join([first, *_lines(found, past, now, zone), *cause.lines(now)]))
 
 
-async def _explain_group(out: Output, client: Client, found: History, members: list[Path]) -> None:
+async def _explain_group(out: Output, client: Client, found: History, cause: Cause) -> None:
     """Show a group that no bus has. It has no entry, and so no cause of its own."""
     from kvnode.client.points import read_point
 
     state = await read_point(client, found.path)
-    row = why_row(found) | {"cause": {"origin": Attribution(Reason.MEMBERS).row()}} | state.verdict.row()
-    row["members"] = list(map(str, members))
+    row = why_row(found) | {"cause": cause.row()} | state.verdict.row()
+    row["members"] = list(map(str, cause.members))
     value = "has no value"
     if state.reading is not None:
         row["value"] = to_data(state.reading.value)
         value = f"= {short_value(state.reading.value)}"
     lines = [f"{found.path} {value}: it follows its members, and kv why explains each of them"]
     lines.append(f"  quality   {state.verdict}")
-    lines += [f"  member    {member}" for member in members]
+    lines += cause.lines(SYSTEM.now())
     out.one(row, lambda: "\n".join(lines))
 
 
 async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
+    from kvnode.client.points import members_of
+
     from .why_agents import line_at
 
     if at > SYSTEM.now():
         raise CliError("--at: that time has not come yet; for last night, write: yesterday 23:15", Exit.USAGE)
     line = await line_at(client, path, at)
+    if line is None and (members := await members_of(client, path)):
+        names = ", ".join(map(str, members))
+        raise CliError(f"{path} follows its members, so ask for one of them: {names}", Exit.NOT_FOUND)
     if line is None:
         raise CliError(
             f"the logbook has nothing on {path} up to then; for readings, see kv series query", Exit.NOT_FOUND
@@ -186,7 +192,7 @@ def _past_details(line: dict[str, Any], zone: tzinfo | None) -> list[str]:
     by = {"": "unknown", DEVICE: "no command: it was changed at the device, or by another controller"}
     lines = [
         f"  since     {time.astimezone(zone):%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
-        f"  by        {by.get(line['by'], line['by'])}",
+        f"  by        {by.get(line['by'], in_words(line['by']))}",
     ]
     if line["why"]:
         lines.append(f"  reason    {line['why']}")
@@ -248,6 +254,6 @@ def _version_lines(found: History, recorded: Recorded, now: datetime, zone: tzin
     if recorded.knowing:
         lines.append(f"  after     {recorded.knowing}")
     for other in replaced(found, recorded):
-        who = f"{other.version.author or '-'} at {other.version.node}"
+        who = f"{in_words(other.version.author) or '-'} at {other.version.node}"
         lines.append(f"  replaced  {shown(other)}  ({age(other.version.time, now)}, {who}, {other.version.dot})")
     return lines

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.output.render import short_value
 from kvnode.data.lateness import happened_at
 from kvnode.model.causes import Attribution, Reason
-from kvnode.model.outcomes import unmarked
+from kvnode.model.outcomes import in_words, unmarked
 
-from .why_cause import Cause, decider, in_words
+from .why_cause import Cause, decider
 
 if TYPE_CHECKING:
     from kvnode.client import Sibling
@@ -50,8 +50,8 @@ def writer_of(version: Sibling) -> str:
 
 
 def _who(author: str, principal: str | None) -> str:
-    label = author or "an unnamed client"
-    if principal is None or label.replace("/", "-").startswith(principal):
+    label = in_words(author) or "an unnamed client"
+    if principal is None or author.replace("/", "-").startswith(principal):
         return label
     return f"{principal} ({label})"
 
@@ -66,8 +66,7 @@ def answer(version: Sibling | None, cause: Cause, now: datetime, zone: tzinfo | 
         clauses.append(f"its agent stopped {time}, and sent the fail-safe value {short_value(last.value)}")
     is_unmet = cause.result is not None and not cause.result.is_carried_out
     if cause.command is not None and is_unmet and not _was_held_off(cause):
-        outcome = in_words(str(cause.result))
-        clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({outcome})")
+        clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({cause.result})")
     if cause.verdict is not None and not cause.verdict.is_fresh:
         clauses.append(f"it is {cause.verdict}")
     return "; ".join(clauses)
@@ -95,17 +94,18 @@ def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) 
         who = _actor(cause, _who(unmarked(version.author), version.principal))
         return [f"{who} {verb} it {_happened(version, now, zone)}{_grounds(cause)}"]
     decision = cause.decision
-    holds = [in_words(decider(decision, now))] if decision.get("level") in ("safety", "hand") else []
+    is_told_by_a_part = "via" in decision and any(part.cause.is_held_itself for part in cause.parts)
+    holds = [decider(decision, now)] if decision.get("level") in ("safety", "hand") and not is_told_by_a_part else []
     if holds and origin.reason in (Reason.HOLD, Reason.SAFETY) and origin.by == decision["who"]:
         return holds
     if origin.reason is Reason.UNKNOWN:
         reporter = _who(unmarked(version.author), version.principal)
         return [f"{reporter} reported it {_happened(version, now, zone)}, and the cause is unknown", *holds]
     time = _happened(version, now, zone) if origin.time is None else clock(origin.time, now, zone)
-    is_safety_rule = decision.get("level") == "safety"
-    who = _who(origin.by, origin.user) if is_safety_rule else _actor(cause, _who(origin.by, origin.user))
-    grounds = "" if is_safety_rule else _grounds(cause)
-    return [sentence(origin, version.value, who, time) + grounds, *holds]
+    who = _who(origin.by, origin.user)
+    if cause.is_held_itself:  # its rule and reasons are those of the hold
+        return [sentence(origin, version.value, who, time), *holds]
+    return [sentence(origin, version.value, _actor(cause, who), time) + _grounds(cause), *holds]
 
 
 def _happened(version: Sibling, now: datetime, zone: tzinfo | None) -> str:

@@ -16,7 +16,7 @@ from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 from kvnode.model.causes import Attribution, Reason, explain, run_behind
 from kvnode.model.holds import DEVICE
-from kvnode.model.outcomes import unmarked
+from kvnode.model.outcomes import in_words, unmarked
 
 if TYPE_CHECKING:
     from kvnode.client import Client, PointState, Reading, Result, Sibling, Verdict
@@ -57,6 +57,13 @@ class Cause:
     last_write: Attribution | None = None
     """The fail-safe value that an output was sent at a stop, while its reading is from before."""
     parts: Sequence[OtherPart] = ()
+    members: Sequence[Path] = ()
+    """The points of a group that no bus has. Such a group has no entry, and so no cause of its own."""
+
+    @property
+    def is_held_itself(self) -> bool:
+        """True if a safety rule holds this very part, rather than another one of its device."""
+        return self.decision.get("level") == "safety" and "via" not in self.decision
 
     def origin_of(self, version: Sibling) -> Attribution:
         """Return the recorded cause of a version. A value without a device is caused by its write."""
@@ -77,6 +84,8 @@ class Cause:
             out["rule"] = {"name": self.rule, "run": to_data(dict(self.run)) if self.run else None}
         if self.parts:
             out["parts"] = [part.row() for part in self.parts]
+        if self.members:
+            out["members"] = list(map(str, self.members))
         return out
 
     def lines(self, now: datetime) -> Iterator[str]:
@@ -87,11 +96,12 @@ class Cause:
         if self.decision:
             yield f"  decides   {self._decider(now)}"
         if self.command is not None:
-            by = f"by {unmarked(self.command.author) or 'an unnamed client'}, {age(self.command.time, now)}"
+            by = f"by {in_words(unmarked(self.command.author)) or 'an unnamed client'}, {age(self.command.time, now)}"
             yield f"  command   {self.command.path} = {short_value(self.command.value)}  ({by})"
         if self.result is not None:
             yield f"  outcome   {self.result}"
         yield from self._grounds(now)
+        yield from (f"  member    {member}" for member in self.members)
         for part in self.parts:
             yield f"  part      {part.version.path} = {short_value(part.version.value)}"
             yield from (f"  {line}" for line in part.cause.lines(now))
@@ -117,17 +127,15 @@ class Cause:
         return decider(self.decision, now)
 
 
-def in_words(text: str) -> str:
-    """Call the rules in an author's name or in an outcome as ``kv rules`` does, without their prefix."""
-    return text.replace(f"rule {_AUTHOR}", "rule ").replace(_AUTHOR, "the rule ")
-
-
 def decider(decision: Mapping[str, Any], now: datetime) -> str:
     """Describe the hold or the choice in force."""
-    who, value = decision["who"] or "an unnamed client", short_value(decision["value"])
+    who = in_words(decision["who"]) or "an unnamed client"
+    value = short_value(decision["value"])
     since = f"  ({age(datetime.fromisoformat(decision['since']), now)})" if "since" in decision else ""
     if decision["level"] == "safety":
-        return f"the safety rule {who} holds it at {value}{_afterwards(decision)}{since}"
+        rule = decision["who"].removeprefix(_AUTHOR)
+        held = f"it, by keeping {decision['via']}" if "via" in decision else "it"
+        return f"the safety rule {rule} holds {held} at {value}{_afterwards(decision)}{since}"
     if "until" in decision:
         left = time_left((datetime.fromisoformat(decision["until"]) - now).total_seconds())
         return f"{who} holds it at {value} for another {left}{since}"
@@ -140,14 +148,15 @@ def decider(decision: Mapping[str, Any], now: datetime) -> str:
 def _afterwards(decision: Mapping[str, Any]) -> str:
     if "afterwards" not in decision:
         return ""
-    verb = "stays at" if decision["afterwards"] == decision["value"] else "goes to"
+    stays = decision["afterwards"] == decision["value"] and "via" not in decision
+    verb = "stays at" if stays else "goes to"
     return f"; afterwards it {verb} {short_value(decision['afterwards'])}"
 
 
 def _origin(found: Mapping[str, Any], now: datetime) -> str:
     time = found.get("time")
     when = age(happened_at(time, str(found.get("author"))), now) if isinstance(time, datetime) else None
-    said = [found.get("of"), found.get("author"), when]
+    said = [found.get("of"), in_words(str(found.get("author") or "")), when]
     return f"({', '.join(str(part) for part in said if part)})"
 
 
@@ -158,9 +167,10 @@ def cause_in(state: PointState, version: Sibling | None) -> Cause:
     point = state.point
     is_declared = point.source is not None or (state.reading is not None and not state.verdict.is_fresh)
     command = None if point.command == point.path else state.command
-    cause = Cause(
-        command, verdict=state.verdict if is_declared else None, result=state.result, decision=decision_row(state)
-    )
+    decision = decision_row(state)
+    if state.decision is not None and state.decision.safety is not None and state.decision.via is not None:
+        decision["via"] = str(state.decision.via)
+    cause = Cause(command, verdict=state.verdict if is_declared else None, result=state.result, decision=decision)
     if version is None or version.deleted or point.command in (None, point.path):
         return cause
     origin = explain(version.value, state.decision, command, state.result)
@@ -172,6 +182,10 @@ async def cause_of(client: Client, path: Path, version: Sibling | None) -> Cause
 
     Some of that may be hidden by rights or views.
     """
+    from kvnode.client.points import members_of
+
+    if version is None and (members := await members_of(client, path)):
+        return Cause(origin=Attribution(Reason.MEMBERS), members=members)
     cause = await _own_cause(client, path, version)
     if version is None or version.deleted:
         return cause
@@ -218,7 +232,7 @@ async def _own_cause(client: Client, path: Path, version: Sibling | None) -> Cau
         by = cause.origin.by
         if cause.origin.via is not None:
             places = {cause.origin.via, cause.origin.via.parent}
-    if cause.decision.get("level") == "safety":
+    if cause.is_held_itself:
         by = cause.decision["who"]
     if by.startswith(_AUTHOR):
         return await _with_rule(client, cause, by.removeprefix(_AUTHOR), places)
@@ -257,8 +271,7 @@ async def _with_rule(client: Client, cause: Cause, rule: str, places: set[Path])
     if state is None and (state := await _renamed_state(client, rule)) is not None:
         rule = str(Path(state.path[len(RULES) :]))
     runs = state.value.get("runs") if state is not None and isinstance(state.value, dict) else None
-    is_held = cause.decision.get("level") == "safety"
-    time = None if cause.origin is None or is_held else cause.origin.time
+    time = None if cause.origin is None or cause.is_held_itself else cause.origin.time
     return replace(cause, rule=rule, run=run_behind(runs, time, places) or {})
 
 

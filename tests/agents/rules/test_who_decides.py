@@ -239,7 +239,7 @@ async def test_a_device_that_defies_a_safety_hold_is_tried_ever_more_rarely():
         await say(tree, "home.windy", True)
         await anyio.sleep(4000)
         assert 5 < blind.done.count(0) < 12
-        assert "does not take 0, as rules/house.storm demands" in tree.error("pump.house.command")
+        assert "does not take 0, as the rule house.storm demands" in tree.error("pump.house.command")
         await blind.move(0)
         assert tree.error("pump.house.command") is None
 

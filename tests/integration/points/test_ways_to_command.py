@@ -227,7 +227,7 @@ def test_agents_that_start_together_command_points_and_open_no_errors(house):
         return getattr(house.client.point("home.is_open").reading, "value", None)
 
     until(press, True, "the toggle of a relay that was never switched")
-    assert "rules/house.toggle" in house.kv("why", "home.lamp").out
+    assert "the rule house.toggle" in house.kv("why", "home.lamp").out
     assert house.kv("list", "@.errors", "--format", "jsonl").out == ""
 
 
@@ -322,8 +322,8 @@ def test_hold_release_and_a_safety_rule(house):
     assert listed == [*lamp, ["pid.house.bath.manual", "manual", "80"]]
     for words, code in ((("set", "home.lamp", "false"), 4), (("hold", "home.lamp", "false", "--for", "1h"), 1)):
         refused = house.kv(*words)
-        assert (refused.code, refused.err.count("\n"), "rules/house.fire" in refused.err) == (code, 1, True)
-    assert "the safety rule rules/house.fire holds it at true" in house.kv("why", "home.lamp").out
+        assert (refused.code, refused.err.count("\n"), "rule house.fire" in refused.err) == (code, 1, True)
+    assert "the safety rule house.fire holds it at true" in house.kv("why", "home.lamp").out
 
     house.client.set("home.smoke", False)
     house.waits("home.door", False)

@@ -9,7 +9,7 @@ from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.driving.verdicts import UNANSWERED
 from kvagents.framework.errors import Failed, shown
 from kvnode.data.errors import Severity
-from kvnode.model.outcomes import Result
+from kvnode.model.outcomes import Result, in_words
 
 STOPPED: Final = "stopped"
 """The code of the error for a door or a blind that has not arrived."""
@@ -50,7 +50,8 @@ class CommandErrors:
     def report_defiance(self, part: PartState, value: Any) -> None:
         """Open the error for a device that does not have the value of its safety hold."""
         assert part.received.hold is not None
-        self.open(part, "safety", f"the device does not take {shown(value)}, as {part.received.hold.holder} demands")
+        holder = in_words(part.received.hold.holder)
+        self.open(part, "safety", f"the device does not take {shown(value)}, as {holder} demands")
 
     def report_stopped_door(self, part: PartState, result: Result) -> None:
         """Open the error for a door that has not arrived."""

@@ -83,7 +83,8 @@ def test_a_device_that_defies_a_safety_hold_is_tried_at_growing_intervals():
     bench.takes = lambda _: True
     bench.impose("on", False)
     bench.run(100)
-    assert set(bench.opened) == {("safety", "on: the device does not take false, as rules/house.fire demands", "error")}
+    message = "on: the device does not take false, as the rule house.fire demands"
+    assert set(bench.opened) == {("safety", message, "error")}
     assert [time for time, _ in bench.sent] == [0, 10, 25, 50, 95]
     bench.impose("on", None)
     assert bench.errors == {}
@@ -178,7 +179,7 @@ def test_a_command_that_is_overruled_says_by_what():
             "tom has set another part of the device against it",
         ),
         (lambda bench: bench.tell("on", DeviceMachine.operated), "it was changed at the device"),
-        (lambda bench: bench.impose("on", False), "the safety rule rules/house.fire holds it"),
+        (lambda bench: bench.impose("on", False), "the safety rule house.fire holds it"),
         (lambda bench: bench.end_lease(), "it was withdrawn before the device had answered"),
     ]:
         bench = lamp()
