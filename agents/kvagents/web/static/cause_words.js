@@ -17,11 +17,13 @@ const PROGRAMS = {
   ems: "the energy manager",
   battery: "the battery control",
   heat: "the heating control",
+  schedule: "the energy planner",
   pid: "a control loop",
   cal: "the calendar",
   job: "a scheduled job",
   alarm: "a step of an alarm",
 };
+const MOVEMENTS = ["opening", "closing", "stopped"];
 /** The authors that clients have without a login. @type {Record<string, string>} */
 const CLIENTS = { "": "someone", web: "someone on this page", kv: "someone at the command line" };
 
@@ -81,15 +83,25 @@ export function causeInWords(reason, by) {
  */
 export function originInWords(origin, row, what) {
   const by = (origin.program ? origin.by : (origin.user ?? origin.by)) ?? "";
-  const gaps = { value: spoken(row.value, what), ago: ago(origin.time ?? row.happened ?? row.time) };
+  const gaps = { value: settingOf(row.value, what), ago: ago(origin.time ?? row.happened ?? row.time) };
   if (origin.reason === "unknown") return t("It reports {value}, and the cause is unknown.", gaps);
   if (origin.reason === "command" || origin.reason === "hold")
     return t("Set to {value} by {who}, {ago}.", {
       ...gaps,
       who: who(by),
-      value: spoken(origin.value ?? row.value, what),
+      value: settingOf(origin.value ?? row.value, what),
     });
   return t("Changed to {value}, {ago}: {cause}.", { ...gaps, cause: causeInWords(origin.reason, by) });
+}
+
+/**
+ * A value within a sentence. A door is open or closed, rather than at some percent.
+ * @param {any} value
+ * @param {import("./values.js").About} what
+ */
+export function settingOf(value, what) {
+  if (what.kindName === "cover" && what.step === 100) return positionInWords(value, what);
+  return what.source && MOVEMENTS.includes(value) ? t(value) : spoken(value, what);
 }
 
 /** A value of the logbook in words. @param {string} path @param {any} value */
@@ -98,7 +110,12 @@ export function valueOf(path, value) {
   if (what.kind?.type === "event" && value === true) return t("pressed");
   if (what.kindName === "week" && typeof value === "string")
     return value.includes("away ") ? t("new times, with an absence") : t("new times");
-  if (what.kindName !== "cover" || typeof value !== "number") return spoken(value, what);
+  return what.kindName === "cover" ? positionInWords(value, what) : settingOf(value, what);
+}
+
+/** @type {(value: any, what: import("./values.js").About) => string} */
+function positionInWords(value, what) {
+  if (typeof value !== "number") return spoken(value, what);
   if (value === 0) return t("closed");
   return value === 100 ? t("open") : `${spoken(value, what)} ${t("open")}`;
 }

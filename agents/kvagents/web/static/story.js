@@ -1,16 +1,17 @@
 // The sections of a device's page that explain it: why it is so, and what happened.
 
 import { ask, load, place } from "./api.js";
-import { originInWords, spokenName, valueOf, who } from "./cause_words.js";
+import { originInWords, settingOf, spokenName, valueOf, who } from "./cause_words.js";
 import { changed, live } from "./live.js";
 import { drawInput, logbookList } from "./logbook_lines.js";
-import { attempt, awaited, command as sendCommand, icon, refusesTap } from "./parts.js";
+import { awaited, command as sendCommand, href, icon, refusesTap } from "./parts.js";
 import { isBelow } from "./paths.js";
 import { runInWords } from "./rule_words.js";
+import { perform } from "./saving.js";
 import { may, session } from "./session.js";
 import { about, ago, clock, commandPaths, plain, weekday, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
-import { explained, language, t } from "./words.js";
+import { language, t } from "./words.js";
 
 export { logbookList, valueOf, who };
 
@@ -60,8 +61,8 @@ export function holder(path, what, held) {
   const present = awaited(path) ?? live.get(path);
   const hold = () =>
     refusesTap() ||
-    attempt(() => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
-  const release = () => attempt(() => ask(`holds/${place(path)}`, { method: "DELETE" }));
+    perform(path, () => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
+  const release = () => perform(path, () => ask(`holds/${place(path)}`, { method: "DELETE" }));
   const isHeld = typeof record?.hold === "number";
   const mayHold = what.writes && session.role !== "child";
   return html`<div class="holder actions">
@@ -134,14 +135,14 @@ export class Story {
     return decision?.level === "safety" ? (decision.value ?? undefined) : undefined;
   }
 
-  /** The paths to watch: the inputs of the rules behind the device's values, and the records of its other parts. */
+  /** The paths to watch: the inputs of the rules behind the values, the other parts' records, and a group's members. */
   related() {
     /** @type {Grounds[]} */
     const causes = [this.#cause ?? {}, ...(this.#cause?.parts ?? [])];
     const runs = [...causes.map((cause) => cause.rule?.run), ...this.#logged];
     const inputs = runs.flatMap((run) => Object.values(run?.inputs ?? {}).map((input) => String(input.of)));
     const records = this.#others.flatMap((part) => commandPaths(part.source).slice(1));
-    return [...inputs.filter((path) => !path.includes(" ")), ...records];
+    return [...inputs.filter((path) => !path.includes(" ")), ...records, ...(this.#cause?.members ?? [])];
   }
 
   /**
@@ -149,25 +150,24 @@ export class Story {
    * @param {About} what
    */
   why(path, what) {
-    const { origin, command, parts = [] } = this.#cause ?? {};
+    const { origin, command, members, parts = [] } = this.#cause ?? {};
+    if (members) return whyCard(drawMembers(members));
     const row = live.get(path);
     const isUnexplained = !origin || origin.reason === "unknown";
     const hasNothingToSay = what.source && !command && !recordOf(path)?.safety && isUnexplained && !parts.length;
-    if (!row || what.kindName === "week" || hasNothingToSay) return nothing;
-    return html`<section class="card">
-      <h2>${t("Why")}</h2>
-      <ul class="chain">
-        ${this.#sentences(row, what).map((sentence) => html`<li>${sentence}</li>`)} ${drawGrounds(this.#cause ?? {})}
-        ${parts.map((/** @type {OtherPart} */ part) => this.#drawPart(part))}
-      </ul>
-    </section>`;
+    if (!row || what.kindName === "week" || what.isGroup || hasNothingToSay) return nothing;
+    return whyCard([
+      this.#sentences(row, what).map((sentence) => html`<li>${sentence}</li>`),
+      drawGrounds(this.#cause ?? {}),
+      parts.map((/** @type {OtherPart} */ part) => this.#drawPart(part)),
+    ]);
   }
 
   /** @type {(row: import("./live.js").Row, what: About) => string[]} */
   #sentences(row, what) {
     const { origin, command } = this.#cause ?? {};
     const safety = recordOf(row.path)?.safety;
-    const value = withUnit(row, what);
+    const value = settingOf(row.value, what);
     const isKept = safety && (!origin || origin.reason === "safety" || plain(this.held) === plain(row.value));
     const sentences = [
       isKept
@@ -219,6 +219,24 @@ export class Story {
   }
 }
 
+/** @param {unknown} items */
+const whyCard = (items) =>
+  html`<section class="card">
+    <h2>${t("Why")}</h2>
+    <ul class="chain">
+      ${items}
+    </ul>
+  </section>`;
+
+/** A group has no cause of its own, so it leads to those of its members. @param {string[]} members */
+function drawMembers(members) {
+  const shown = members.filter((path) => live.get(path));
+  const item = (/** @type {string} */ path) =>
+    html`<li><a href=${href(path)}>${spokenName(path)}</a>: ${valueOf(path, live.get(path)?.value)}</li>`;
+  return html`<li>${t("It follows its members.")}</li>
+    ${shown.map(item)}`;
+}
+
 const isControl = (/** @type {string} */ path) => live.described(path)?.role === "control";
 
 /** The path whose lines a point's page shows: that of its whole device, if people operate the point. @param {string} path */
@@ -237,7 +255,7 @@ function drawGrounds({ rule, agent }) {
 
 /** A controller writes its reasons in English. Where that is foreign, they are folded away. @param {string} reason */
 function drawAgentsReason(reason) {
-  const words = explained(reason);
+  const words = t(reason);
   if (language === "en" || words !== reason) return html`<li>${words}</li>`;
   return html`<li>
     <details class="technical">

@@ -43,6 +43,12 @@ test("a blind on its way is explained by where it was sent", () => {
   );
 });
 
+test("a door is not set to a percentage", () => {
+  const gate = { ...about("blind"), step: 100 };
+  const origin = { reason: "command", by: "eva", time: minutesAgo(1) };
+  assert.equal(originInWords(origin, { value: 0 }, gate), "Set to closed by eva, 1 min ago.");
+});
+
 test("a sensor's line has no cause, and an action's is a request", () => {
   assert.equal(causeOf({ path: "door", sort: "changed", cause: "unknown", by: "" }), "");
   assert.equal(causeOf({ path: "blind", sort: "changed", cause: "unknown", by: "" }), "the cause is unknown");

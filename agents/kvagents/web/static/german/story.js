@@ -83,5 +83,7 @@ export default {
   "All closed": "Alle geschlossen",
   "Lights": "Licht",
   "A value has conflicting versions.": "Ein Wert hat widersprüchliche Versionen.",
+  "It follows its members.": "Die Gruppe folgt ihren Mitgliedern.",
+  "the energy planner": "die Energieplanung",
   "since {time}": "seit {time}",
 };
