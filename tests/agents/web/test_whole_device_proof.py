@@ -14,7 +14,7 @@ from tests.support.nodes import wait_for
 __all__ = ["real_house"]
 pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.needs("chromium")]
 
-LAMP, BLIND, MAIN = "home.den.lamp", "home.den.blind", "home.den.main"
+LAMP, MAIN = "home.den.lamp", "home.den.main"
 HOUSE = """
 agents: {knx: {host: "GATEWAY"}, mqtt: {}, rules: {}, series: {pattern: "home.#"}}
 values:

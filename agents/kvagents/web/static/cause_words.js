@@ -3,6 +3,7 @@
 import { inSentence } from "./devices.js";
 import { live } from "./live.js";
 import { ruleName } from "./rule_words.js";
+import { STATES } from "./states.js";
 import { about, ago, spoken } from "./values.js";
 import { t } from "./words.js";
 
@@ -23,7 +24,6 @@ const PROGRAMS = {
   job: "a scheduled job",
   alarm: "a step of an alarm",
 };
-const MOVEMENTS = ["opening", "closing", "stopped"];
 /** The authors that clients have without a login. @type {Record<string, string>} */
 const CLIENTS = { "": "someone", web: "someone on this page", kv: "someone at the command line" };
 
@@ -101,7 +101,7 @@ export function originInWords(origin, row, what) {
  */
 export function settingOf(value, what) {
   if (what.kindName === "cover" && what.step === 100) return positionInWords(value, what);
-  return what.source && MOVEMENTS.includes(value) ? t(value) : spoken(value, what);
+  return what.source && STATES.includes(value) ? t(value) : spoken(value, what);
 }
 
 /** A value of the logbook in words. @param {string} path @param {any} value */

@@ -124,6 +124,9 @@ export function movementOf(device) {
   return ["opening", "closing"].includes(movement) ? t(movement) : "";
 }
 
+/** The texts that devices report, and that the page can translate. */
+export const STATES = ["active", "idle", "opening", "closing", "stopped", "off", "heat", "cool", "auto"];
+
 /** When a value came about. For a late report, that is before its arrival. @param {{time?: string, happened?: string}} row */
 export const reportedAt = (row) => row.happened ?? row.time;
 
@@ -156,7 +159,7 @@ function mainWords(device, part) {
   if (part.kind === "cover" && what.step === 100 && value !== 100) return t("half open");
   if (part.kind === "cover") return value === 100 ? t("open") : `${withUnit(row, what)} ${t("open")}`;
   if (part.kind === "setpoint") return spoken(value, what);
-  return ["active", "idle"].includes(value) ? t(value) : withUnit(row, what);
+  return STATES.includes(value) ? t(value) : withUnit(row, what);
 }
 
 /** @type {(device: Device, part: Part) => string} */

@@ -85,5 +85,8 @@ export default {
   "A value has conflicting versions.": "Ein Wert hat widersprüchliche Versionen.",
   "It follows its members.": "Die Gruppe folgt ihren Mitgliedern.",
   "the energy planner": "die Energieplanung",
+  "heat": "heizen",
+  "cool": "kühlen",
+  "auto": "automatisch",
   "since {time}": "seit {time}",
 };
