@@ -76,5 +76,5 @@ def look_at_the_washer(tab: Tab) -> None:
     page = tab.open("#/energy")
     page.get_by_role("link", name="Washer plug").tap()
     button(page, "Year").tap()
-    expect(page.locator(".plot")).to_contain_text("By day")
+    expect(page.locator(".plot")).to_contain_text("By month")
     tab.check("costs-washer")
