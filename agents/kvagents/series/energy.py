@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Hashable, Mapping
 from datetime import datetime
+from functools import partial
 from typing import Annotated, Any, Final
 from zoneinfo import ZoneInfo
 
@@ -11,10 +12,17 @@ import msgspec
 
 from kvagents.framework import Failed, Question
 from kvagents.framework.past.client import MOST_PATHS
-from kvagents.framework.past.energy.sums import Meaning, Query, sums_of
+from kvagents.framework.past.energy.sums import Meaning, Priced, Query, sums_of
+from kvagents.framework.past.flows import QUARTERS
 from kvagents.framework.past.track import micros
+from kvagents.series import metering
 from kvagents.series.answers import Archive, checked
+from kvagents.series.file import File
 from kvnode.core.path import Path
+
+MOST_KEPT_PAGES: Final = 600
+MOST_KEPT_NUMBERS: Final = 500_000
+"""That is 4 MB. Five years of 100 meters by month take a sixth of it."""
 
 
 class _Arguments(msgspec.Struct):
@@ -26,6 +34,30 @@ class _Arguments(msgspec.Struct):
             raise ValueError("expected a list of paths")
 
 
+class _PricedPages:
+    """The sums of the pages that were last asked for, so that a bill of years does not price each of them again."""
+
+    def __init__(self) -> None:
+        self._kept: Final[dict[Hashable, Priced]] = {}
+        """The one that was used last is at the end."""
+
+    async def recall(
+        self, revisions: Mapping[int, object], page: int, key: Hashable, compute: Callable[[], Awaitable[Priced]]
+    ) -> Priced:
+        """Return what is kept for this revision of a page, or else compute it."""
+        if page not in revisions:
+            return await compute()
+        key = revisions[page], key
+        if key in self._kept:
+            self._kept[key] = self._kept.pop(key)
+            return self._kept[key]
+        priced = self._kept[key] = await compute()
+        numbers = sum(map(len, self._kept.values()))
+        while numbers > MOST_KEPT_NUMBERS or len(self._kept) > MOST_KEPT_PAGES:
+            numbers -= len(self._kept.pop(next(iter(self._kept))))
+        return priced
+
+
 class EnergyAnswers:
     """Answers from one archive. `flush` stores the newest points first."""
 
@@ -33,9 +65,10 @@ class EnergyAnswers:
         self._archive: Final = archive
         self._flush: Final = flush
         self._wall: Final = wall
+        self._priced: Final = _PricedPages()
 
     async def energy(self, question: Question) -> AsyncIterator[Any]:
-        """Yield the sums of each path. A price that the caller may not read is unknown, like any other series."""
+        """Yield the sums of the paths. A price that the caller may not read is unknown, like any other series."""
         arguments = checked(dict(question), _Arguments)
         try:
             query = msgspec.json.decode(arguments.query, type=Query)
@@ -49,6 +82,14 @@ class EnergyAnswers:
         paths = [path for path in arguments.paths if path in known]
         meanings = {path: Meaning(about.unit, about.record) for path, about in known.items()}
         now = micros(self._wall())
-        sums = await sums_of(query, paths, meanings, self._archive.flows, now)
+        recall = partial(self._priced.recall, await self._revisions(known, query, now))
+        sums = await sums_of(query, paths, meanings, self._archive.flows, now, recall)
         for path in paths:
             yield {"path": path, "sums": sums[path].to_bytes() if path in sums else None}
+
+    async def _revisions(self, paths: Collection[Path], query: Query, now: int) -> dict[int, object]:
+        """Return the revisions of the query's pages. A remote database has none, since it changes unnoticed."""
+        if not isinstance(self._archive, File):
+            return {}
+        pages = range(query.edges[0] // QUARTERS, query.edges[-1] // QUARTERS + 1)
+        return await self._archive.use(partial(metering.revisions, paths=paths, pages=pages, now=now))

@@ -22,6 +22,7 @@ from kvagents.framework.past.track import DAY, HOUR, SECOND, Span, edges_of
 from kvagents.series.pages import Page
 from kvagents.series.store import Series, Store
 from kvagents.series.tables import NEVER
+from kvnode.core.path import Path
 from kvnode.model.kinds import COUNTER
 
 UNSAVED: Final = 2 * DAY
@@ -52,6 +53,13 @@ def flows(store: Store, series: Series, page: int, now: int) -> Flows | None:
         else:
             store.pages.draft(series.id, page, content)
     return content.flows if content.flows.covered_s[-1] or content.flows.forward[-1] else None
+
+
+def revisions(store: Store, paths: Iterable[Path], pages: range, now: int) -> dict[int, object]:
+    """Return the revision of each of these pages that is over, with all that is recorded of `paths` by now."""
+    for path in paths:
+        store.outdate_by_log(store.series[path], now)
+    return {page: store.pages.revision(page) for page in pages if (page + 1) * PAGE + QUARTER <= now}
 
 
 def settle(store: Store, series: Series, now: int) -> bool:

@@ -28,6 +28,18 @@ class Pages:
     def __init__(self, db: sqlite3.Connection) -> None:
         self._db: Final = db
         self._drafts: Final[dict[int, tuple[int, Page]]] = {}
+        self._revisions: Final[dict[int, object]] = {}
+
+    def revision(self, page: int) -> object:
+        """Return a token that stays the same until any series changes on a page, or in the quarter hour after it.
+
+        An energy manager records the price of a quarter hour when that has ended.
+        """
+        return self._revisions.setdefault(page, object())
+
+    def _revise(self, start: int, end: int) -> None:
+        for page in [page for page in self._revisions if (start - QUARTER) // PAGE <= page <= end // PAGE]:
+            del self._revisions[page]
 
     def read(self, series: int, page: int) -> Page:
         """Return a page. One that does not exist is right nowhere."""
@@ -48,6 +60,8 @@ class Pages:
 
     def save(self, series: int, page: int, content: Page) -> None:
         """Write a page. Call it in a transaction."""
+        if content.until == page * PAGE:  # its content is replaced, rather than brought up to date
+            self._revise(content.until, content.until)
         data = content.flows.to_bytes() if any(totals[-1] for totals in content.flows) else b""
         self._db.execute("REPLACE INTO pages VALUES (?, ?, ?)", (series, page, data))
         self._db.execute("REPLACE INTO page_ends VALUES (?, ?, ?)", (series, page, content.until))
@@ -57,6 +71,7 @@ class Pages:
     def outdate(self, series: int, start: int, end: int) -> None:
         """Note that a series has changed from `start` to `end`."""
         start -= start % QUARTER
+        self._revise(start, end)
         self._db.execute(
             "UPDATE page_ends SET until = max(:start, page * :size) "
             "WHERE series = :series AND page * :size <= :end AND until > max(:start, page * :size)",
@@ -75,6 +90,7 @@ class Pages:
 
     def drop(self, series: int, end: int) -> None:
         """Remove the pages that end by a time."""
+        self._revise(0, end)
         self._db.execute("DELETE FROM pages WHERE series = ? AND page < ?", (series, end // PAGE))
         self._db.execute("DELETE FROM page_ends WHERE series = ? AND page < ?", (series, end // PAGE))
         self._drafts.pop(series, None)

@@ -26,7 +26,7 @@ from kvagents.framework.past.energy.tariff import Side, Tariffs
 from kvagents.framework.past.track import SECOND, edges_of
 from kvnode.core.path import Path
 
-DIGITS: Final = 6
+_PRECISION: Final = 1e6
 FLOWS: Final = ("import", "feed_in", "production", "charge", "discharge")
 _SIGNS: Final = {"import": 1, "production": 1, "discharge": 1, "feed_in": -1, "charge": -1}
 _ACCOUNTS: Final = dict(zip(FLOWS, ("import", "export", "pv", "charge", "discharge"), strict=True))
@@ -129,18 +129,17 @@ def _together(lines: Sequence[Line]) -> Line:
 
 def added(amounts: Sequence[Amount], *, side_by_side: bool) -> Amount:
     """Add the amounts of several meters in one period, or those of one meter in several periods."""
-    gaps = [amount.missing_s for amount in amounts]
-    missing_s = max(gaps, default=0) if side_by_side else sum(gaps)
-    known = [amount for amount in amounts if amount.kwh is not None]
-    if not known:
+    if not amounts:
+        return Amount()
+    kwh, money, unpriced_kwh, gaps, is_booked = zip(*map(msgspec.structs.astuple, amounts), strict=True)
+    missing_s = max(gaps) if side_by_side else sum(gaps)
+    if kwh.count(None) == len(kwh):
         return Amount(missing_s=missing_s)
-    return Amount(
-        kwh=sum(amount.kwh or 0.0 for amount in known),
-        money=sum(amount.money or 0.0 for amount in known),
-        unpriced_kwh=sum(amount.unpriced_kwh for amount in known),
-        missing_s=missing_s,
-        is_booked=any(amount.is_booked for amount in known),
-    )
+    return Amount(_sum(kwh), _sum(money), sum(unpriced_kwh), missing_s, any(is_booked))
+
+
+def _sum(numbers: Iterable[float | None]) -> float:
+    return sum(filter(None, numbers), 0.0)
 
 
 class Lines:
@@ -313,21 +312,22 @@ def _row(
 ) -> Row:
     shown = {name: _shown(flows[name], has_price=name in ("import", "feed_in")) for name in FLOWS if name in flows}
     bought = shown.get("import", Amount())
+    metered = added(list(consumers.values()), side_by_side=True)
     self_sufficiency = None
     if balances:
         consumption = _consumption(flows)
         shown["consumption"] = _shown(consumption, has_price=False)
         if consumers:
-            shown["unexplained"] = _shown(_unexplained(consumption, list(consumers.values())), has_price=False)
+            shown["unexplained"] = _shown(_unexplained(consumption, metered), has_price=False)
         if "production" in flows and consumption.kwh is not None and consumption.kwh > 0:
-            self_sufficiency = round(max(1 - (bought.kwh or 0) / consumption.kwh, 0), DIGITS)
+            self_sufficiency = _rounded(max(1 - (bought.kwh or 0) / consumption.kwh, 0))
     if consumers:
-        shown["metered"] = _shown(added(list(consumers.values()), side_by_side=True), has_price=True)
+        shown["metered"] = _shown(metered, has_price=True)
     balance = None
     if bought.money is not None:
-        balance = round(bought.money + fee - (shown.get("feed_in", Amount()).money or 0), DIGITS)
+        balance = _rounded(bought.money + fee - (shown.get("feed_in", Amount()).money or 0))
     priced = {path: _shown(amount, has_price=True) for path, amount in consumers.items()}
-    return Row(*period, shown, priced, round(fee, DIGITS), balance, self_sufficiency)
+    return Row(*period, shown, priced, _rounded(fee), balance, self_sufficiency)
 
 
 def _consumption(flows: Mapping[str, Amount]) -> Amount:
@@ -338,19 +338,24 @@ def _consumption(flows: Mapping[str, Amount]) -> Amount:
     return Amount(kwh, missing_s=together.missing_s, is_booked=together.is_booked)
 
 
-def _unexplained(consumption: Amount, consumers: Sequence[Amount]) -> Amount:
+def _unexplained(consumption: Amount, metered: Amount) -> Amount:
     if consumption.kwh is None:
         return consumption
-    return msgspec.structs.replace(consumption, kwh=consumption.kwh - sum(amount.kwh or 0.0 for amount in consumers))
+    return msgspec.structs.replace(consumption, kwh=consumption.kwh - (metered.kwh or 0.0))
 
 
 def _shown(amount: Amount, *, has_price: bool) -> Amount:
     """Round an amount. It has no money if no part of it has a price."""
     if amount.kwh is None:
         return amount
-    kwh = round(amount.kwh, DIGITS) + 0.0
+    kwh = _rounded(amount.kwh)
     if not has_price:
         return Amount(kwh, None, 0.0, amount.missing_s, amount.is_booked)
-    unpriced = round(amount.unpriced_kwh, DIGITS) + 0.0
-    money = None if unpriced and unpriced == kwh else round(amount.money or 0.0, DIGITS) + 0.0
+    unpriced = amount.unpriced_kwh and _rounded(amount.unpriced_kwh)
+    money = None if unpriced and unpriced == kwh else _rounded(amount.money or 0.0)
     return Amount(kwh, money, unpriced, amount.missing_s, amount.is_booked)
+
+
+def _rounded(number: float) -> float:
+    """Round to six decimals. This is several times as fast as ``round``, and never returns -0.0."""
+    return (number * _PRECISION + 0.5) // 1 / _PRECISION

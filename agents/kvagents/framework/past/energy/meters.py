@@ -228,10 +228,14 @@ def _measures(part: Part, device: Device) -> bool:
 
 
 def _meter(name: str, device: Device, parts: Sequence[Part], points: Points) -> Meter:
+    by_sort: dict[tuple[bool, bool], dict[Path, list[str]]] = {}
+    for part in parts:
+        words = _own_words(part, device)
+        by_sort.setdefault((_is_power(part), not _OUTWARD.isdisjoint(words)), {})[part.path] = words
+
     def readings(*, is_power: bool, is_out: bool) -> tuple[Path, ...]:
-        fitting = [part for part in parts if _is_power(part) == is_power]
-        words = {part.path: _own_words(part, device) for part in fitting}
-        return _best({path: own for path, own in words.items() if _OUTWARD.isdisjoint(own) != is_out})
+        fitting = by_sort.get((is_power, is_out))
+        return _best(fitting) if fitting else ()
 
     return Meter(
         name,

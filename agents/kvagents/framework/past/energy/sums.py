@@ -8,11 +8,13 @@ of the price, times that change. A fixed price thus needs two numbers of a page,
 from __future__ import annotations
 
 import math
-from bisect import bisect_right
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from array import array
+from bisect import bisect_left, bisect_right
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from functools import partial
 from itertools import compress, pairwise
-from operator import itemgetter, mul, sub
-from typing import Annotated, Any, Final, NamedTuple, Self
+from operator import add, itemgetter, mul, sub
+from typing import Annotated, Any, Final, NamedTuple, Self, TypeAlias
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -29,10 +31,16 @@ LAST_QUARTER: Final = 10_000_000
 _DIGITS: Final = 8
 """Recorded prices are rounded to these, or the noise of running totals would look like changes."""
 _HOURLY: Final = 4
+_FIELDS: Final = 7
+"""The columns of :class:`Sums` that add up: all but `missing_s`."""
 
 Pages = Callable[[Sequence[Path], int], Awaitable[Mapping[Path, Flows]]]
 """Loads one page of several series. Those of which nothing is known there may be missing."""
 Prices = list[float | None]
+Priced: TypeAlias = "array[float]"
+"""The sums of one page: `_FIELDS` numbers for each period that it touches and each series, or none without a record."""
+Recall = Callable[[int, Hashable, Callable[[], Awaitable[Priced]]], Awaitable[Priced]]
+"""Takes a page, a key and a computation. It may return an earlier result for both, if no record has changed since."""
 
 
 class Meaning(NamedTuple):
@@ -82,11 +90,6 @@ class Sums(NamedTuple):
     covered_s: list[float]
     missing_s: list[float]
 
-    @classmethod
-    def empty(cls, periods: int) -> Self:
-        """Return zeros."""
-        return cls._of([[0.0] * periods for _ in range(8)])
-
     def to_bytes(self) -> bytes:
         """Pack them for a reply."""
         columns = (*self.forward, *self.backward, self.covered_s, self.missing_s)
@@ -96,10 +99,11 @@ class Sums(NamedTuple):
     def from_bytes(cls, data: bytes) -> Self:
         """Read the output of :meth:`to_bytes`."""
         size = len(data) // 8
-        return cls._of([wire.unpacked(data[at : at + size]) for at in range(0, len(data), size)])
+        return cls.of([wire.unpacked(data[at : at + size]) for at in range(0, len(data), size)])
 
     @classmethod
-    def _of(cls, columns: Sequence[list[float]]) -> Self:
+    def of(cls, columns: Sequence[list[float]]) -> Self:
+        """Take eight columns, in the order of the fields."""
         return cls(Way(*columns[:3]), Way(*columns[3:6]), *columns[6:])
 
 
@@ -131,70 +135,114 @@ class _Weights(NamedTuple):
 class _Cut(NamedTuple):
     """The part of a period that lies within one page, between two positions of that page."""
 
-    period: int
     first: int
     end: int
     money: dict[Side, _Weights | None]
     unpriced: dict[Side, _Weights | None]
 
 
+class _Subject(NamedTuple):
+    """A series to sum up: the factor that makes kWh of it, and the prices of its two directions."""
+
+    factor: float
+    sides: tuple[Side | None, Side | None]
+
+
+async def _anew(page: int, key: Hashable, compute: Callable[[], Awaitable[Priced]]) -> Priced:
+    return await compute()
+
+
 async def sums_of(
-    query: Query, paths: Sequence[Path], meanings: Mapping[Path, Meaning], pages: Pages, now: int
+    query: Query,
+    paths: Sequence[Path],
+    meanings: Mapping[Path, Meaning],
+    pages: Pages,
+    now: int,
+    recall: Recall = _anew,
 ) -> dict[Path, Sums]:
     """Sum up those of `paths` that are a power or an energy. `meanings` also has the prices that may be used."""
-    factors = {path: factor for path in paths if (factor := kwh_per_unit(*meanings[path]))}
-    sides = {path: query.sides.get(str(path), (None, None)) for path in factors}
-    sums = {path: Sums.empty(len(query.edges) - 1) for path in factors}
+    subjects = {
+        path: _Subject(factor, query.sides.get(str(path), (None, None)))
+        for path in paths
+        if (factor := kwh_per_unit(*meanings[path]))
+    }
+    if not subjects:
+        return {}
     pricing = _Pricing(query, meanings, pages, now)
-    end = min(query.edges[-1], now // QUARTER + 1)
-    for page in range(query.edges[0] // QUARTERS, -(-end // QUARTERS) if factors else 0):
-        loaded = await pages(list(factors), page)
-        wanted = {side for path in loaded for side in sides[path] if side}
-        prices = {side: await pricing.of_page(side, page) for side in wanted}
-        cuts = _cuts(query.edges, page, end, prices)
-        for path, flows in loaded.items():
-            _add_page(sums[path], flows, cuts, factors[path], sides[path])
-    passed_s = [max(min(until * QUARTER, now) - since * QUARTER, 0) // SECOND for since, until in pairwise(query.edges)]
-    for own in sums.values():
-        own.missing_s[:] = [max(missing, 0) for missing in map(sub, passed_s, own.covered_s)]
+    subjects_key = msgspec.json.encode([(str(path), subject) for path, subject in subjects.items()])
+    edges, width = query.edges, _FIELDS * len(subjects)
+    table = array("d", bytes(8 * width * (len(edges) - 1)))
+    end = min(edges[-1], now // QUARTER + 1)
+    for page in range(edges[0] // QUARTERS, -(-end // QUARTERS) if edges[0] < end else 0):
+        origin = page * QUARTERS
+        first, last = max(edges[0], origin), min(end, origin + QUARTERS)
+        following = bisect_right(edges, first)
+        places = tuple(edge - origin for edge in (first, *edges[following : bisect_left(edges, last)], last))
+        compute = partial(_priced, subjects, page, places, pages, pricing)
+        priced = await recall(page, (subjects_key, places, pricing.key_of(page)), compute)
+        if priced:
+            at = (following - 1) * width
+            begun = array("d", map(add, table[at : at + width], priced))
+            table[at : at + len(priced)] = begun + priced[width:]
+    passed_s = [max(min(until * QUARTER, now) - since * QUARTER, 0) // SECOND for since, until in pairwise(edges)]
+    sums = {}
+    for number, path in enumerate(subjects):
+        columns = [table[_FIELDS * number + field :: width].tolist() for field in range(_FIELDS)]
+        missing_s = [missing if missing > 0 else 0 for missing in map(sub, passed_s, columns[-1])]
+        sums[path] = Sums.of([*columns, missing_s])
     return sums
 
 
-def _cuts(edges: Sequence[int], page: int, end: int, prices: Mapping[Side, Prices]) -> list[_Cut]:
-    origin = page * QUARTERS
-    first, last = max(edges[0], origin), min(end, origin + QUARTERS)
-    cuts = []
-    for period in range(bisect_right(edges, first) - 1, bisect_right(edges, last - 1)):
-        cut = _Cut(period, max(edges[period], first) - origin, min(edges[period + 1], last) - origin, {}, {})
-        for side, of_page in prices.items():
-            own: list[Any] = of_page[cut.first : cut.end]
-            unknown = 0 if all(own) else own.count(None)
-            if unknown == len(own):
-                cut.unpriced[side] = _Weights.of(cut.first, [1.0] * unknown)
-            elif unknown:
-                cut.unpriced[side] = _Weights.of(cut.first, [float(price is None) for price in own])
-                cut.money[side] = _Weights.of(cut.first, [price or 0.0 for price in own])
-            else:
-                cut.money[side] = _Weights.of(cut.first, own)
-        cuts.append(cut)
-    return cuts
+async def _priced(
+    subjects: Mapping[Path, _Subject], page: int, places: Sequence[int], pages: Pages, pricing: _Pricing
+) -> Priced:
+    """Sum up one page between each two of the `places`."""
+    loaded = await pages(list(subjects), page)
+    if not loaded:
+        return array("d")
+    wanted = {side for path in loaded for side in subjects[path].sides if side}
+    prices = {side: await pricing.of_page(side, page) for side in wanted}
+    cuts = [_cut(first, end, prices) for first, end in pairwise(places)]
+    width = _FIELDS * len(subjects)
+    priced = array("d", bytes(8 * width * len(cuts)))
+    for number, (path, subject) in enumerate(subjects.items()):
+        if path in loaded:
+            _fill(priced, range(_FIELDS * number, len(priced), width), loaded[path], cuts, subject)
+    return priced
 
 
-def _add_page(
-    sums: Sums, flows: Flows, cuts: Sequence[_Cut], factor: float, sides: tuple[Side | None, Side | None]
-) -> None:
-    for cut in cuts:
-        sums.covered_s[cut.period] += flows.covered_s[cut.end] - flows.covered_s[cut.first]
-    for way, totals, side in ((sums.forward, flows.forward, sides[0]), (sums.backward, flows.backward, sides[1])):
-        for cut in cuts:
-            amount = totals[cut.end] - totals[cut.first]
-            way.kwh[cut.period] += factor * amount
+def _cut(first: int, end: int, prices: Mapping[Side, Prices]) -> _Cut:
+    cut = _Cut(first, end, {}, {})
+    for side, of_page in prices.items():
+        own: list[Any] = of_page[first:end]
+        unknown = 0 if all(own) else own.count(None)
+        if unknown == len(own):
+            cut.unpriced[side] = _Weights.of(first, [1.0] * unknown)
+        elif unknown:
+            cut.unpriced[side] = _Weights.of(first, [float(price is None) for price in own])
+            cut.money[side] = _Weights.of(first, [price or 0.0 for price in own])
+        else:
+            cut.money[side] = _Weights.of(first, own)
+    return cut
+
+
+def _fill(priced: Priced, starts: range, flows: Flows, cuts: Sequence[_Cut], subject: _Subject) -> None:
+    """Write the fields of one series for each cut, from the cut's position in `starts` on."""
+    factor, sides = subject
+    for start, (first, end, _, _) in zip(starts, cuts, strict=True):
+        priced[start + _FIELDS - 1] = flows.covered_s[end] - flows.covered_s[first]
+    for offset, totals, side in ((0, flows.forward, sides[0]), (len(Way._fields), flows.backward, sides[1])):
+        if offset and not totals[-1]:  # most series never flow backward
+            continue
+        for start, (first, end, money, unpriced) in zip(starts, cuts, strict=True):
+            amount, at = totals[end] - totals[first], start + offset
+            priced[at] = factor * amount
             if not amount or side is None:
                 continue
-            if weights := cut.money.get(side):
-                way.money[cut.period] += factor * weights.applied(totals)
-            if weights := cut.unpriced.get(side):
-                way.unpriced[cut.period] += factor * weights.applied(totals)
+            if weights := money.get(side):
+                priced[at + 1] = factor * weights.applied(totals)
+            if weights := unpriced.get(side):
+                priced[at + 2] = factor * weights.applied(totals)
 
 
 class _Pricing:
@@ -206,6 +254,12 @@ class _Pricing:
         self._meanings: Final = meanings
         self._pages: Final = pages
         self._now: Final = now
+        self._units: Final = frozenset((str(path), meanings[path]) for path in query.recorded() if path in meanings)
+
+    def key_of(self, page: int) -> Hashable:
+        """Return all that decides the prices of a page, beside the records."""
+        first, end = page * QUARTERS, (page + 1) * QUARTERS
+        return self._zone, self._units, *(tuple(stretches(self._timelines[side], first, end)) for side in SIDES)
 
     async def of_page(self, side: Side, page: int) -> Prices:
         prices: Prices = []
