@@ -104,10 +104,7 @@ class FollowStream(ResumingStream[FollowItem]):
 
     async def take(self) -> list[FollowItem]:
         """Wait for an item, then return all that have arrived. A batch is never split between two calls."""
-        items = [await self.__anext__()]
-        while self._inbox:
-            items.append(self._inbox.take())
-        return items
+        return [await self.__anext__(), *self.arrived()]
 
     @property
     def patterns(self) -> tuple[str, ...]:
