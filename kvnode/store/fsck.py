@@ -19,7 +19,7 @@ from typing import Final
 
 from kvnode.core.effects import Loaded
 from kvnode.core.entry import decode_record, plain
-from kvnode.core.path import Path, PathError
+from kvnode.core.path import PathError
 from kvnode.core.quarantine import Quarantine
 from kvnode.core.restore import DOUBTED_META, MARKS_META
 from kvnode.core.ticks import Incarnation, Known, is_incarnation
@@ -251,23 +251,21 @@ def _check_entries(found: Loaded, look: _Collector) -> None:
     known = Known(found.known)
     seen: dict[Incarnation, set[int]] = {}
     for key, record in found.rows:
-        path = text_of_key(key)
         try:
-            Path.from_key(key)
-            siblings = decode_record(record)
-            if not siblings or any(v.key != key for v in siblings):
+            siblings = decode_record(record)  # checks the path of each version
+            if {version.key for version in siblings} != {key}:
                 raise ValueError("it is empty, or belongs to another path")
         except (PathError, ValueError) as err:
-            look.error("rows", f"the record cannot be read: {err}", path)
+            look.error("rows", f"the record cannot be read: {err}", text_of_key(key))
             continue
         look.entries += 1
         look.versions += len(siblings)
         for version in siblings:
             ticks = seen.setdefault(version.inc, set())
             if version.tick in ticks:
-                look.error("dots", f"{version.dot} names two versions", path)
+                look.error("dots", f"{version.dot} names two versions", text_of_key(key))
             if not known.has(version.inc, version.tick):
-                look.error("dots", f"the version {version.dot} is missing from the known ticks", path)
+                look.error("dots", f"the version {version.dot} is missing from the known ticks", text_of_key(key))
             ticks.add(version.tick)
 
 
