@@ -122,7 +122,7 @@ async def _items(
         if item.path[:2] in _SKIPPED:
             counts.skipped += 1
             continue
-        if item.saved_by is None and has_slash(item.path):
+        if item.saved_by is None and "/" in row["path"] and has_slash(item.path):
             slashes[item.path] = None
         yield item
 

@@ -136,6 +136,8 @@ class Loader:
 
     async def flush(self) -> None:
         """Write the queued items that differ."""
+        from kvnode.client import Put
+
         if not self._items:
             return
         items, self._items, self._size = self._items, {}, 0
@@ -147,7 +149,8 @@ class Loader:
                 del items[path]
             else:
                 is_restored = is_saved and self._importer is None
-                planned[path] = _put(items[path], raw=is_restored or path in self._fillers)
+                item, raw = items[path], is_restored or path in self._fillers
+                planned[path] = Put(path, item.value, expiry=item.expiry, ttl_ms=item.ttl_ms, raw=raw)
         self._fillers.clear()
         planned |= await self._counters.writes(self._link, items)
         writes = {path: write for path, write in planned.items() if write is not None}
@@ -165,26 +168,13 @@ class Loader:
 
     async def _differing(self, items: dict[Path, Item]) -> dict[Path, Reading | None]:
         """Return the node's values that differ from the items, in their order. None stands for no value."""
-        from kvnode.client import NotFound
-
-        differing: dict[Path, Reading | None] = dict.fromkeys(items)
-
-        async def compare(item: Item) -> None:
-            try:
-                reading = await self._link.client.get(item.path)
-                if _is_same(reading, item):
-                    del differing[item.path]
-                else:
-                    differing[item.path] = reading
-            except (NotFound, ValueCodecError):
-                pass
+        from kvnode.client.bulk_reads import read_all
 
         with self._link.limit():
             await self._await_link()
-            async with anyio.create_task_group() as tasks:
-                for item in items.values():
-                    tasks.start_soon(compare, item)
-        return differing
+            present = await read_all(self._link.client, items)
+        pairs = zip(items.values(), present, strict=True)
+        return {item.path: reading for item, reading in pairs if reading is None or not _is_same(reading, item)}
 
     def _keeps(self, present: Reading) -> bool:
         """Return True if the node's value stays, and account for that."""
@@ -237,14 +227,11 @@ async def await_saved(link: CommandSession, ack: str) -> None:
             store = (await link.client.status())["store"]
 
 
-def _put(item: Item, *, raw: bool) -> Put:
-    from kvnode.client import Put
-
-    return Put(item.path, item.value, expiry=item.expiry, ttl_ms=item.ttl_ms, raw=raw)
-
-
 def _is_same(reading: Reading, item: Item) -> bool:
     leased = None if reading.lease is None else reading.lease.ttl_ms
     if (reading.expiry, leased) != (item.expiry, item.ttl_ms):
         return False
-    return pack(reading.value, canonical=True) == pack(item.value, canonical=True)
+    try:
+        return pack(reading.value, canonical=True) == pack(item.value, canonical=True)
+    except ValueCodecError:  # a value that only other software can read
+        return False

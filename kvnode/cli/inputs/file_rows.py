@@ -68,14 +68,14 @@ def _checked(items: Iterable[tuple[str, Any]], name: str, check: Check | None) -
     """Return the rows in these items of a file, if all are valid. Raises CliError."""
     rows: list[Row] = []
     for where, item in items:
-        if _is_by_path(item):
+        if isinstance(item, dict) and "path" in item:
+            rows.append((where, item))
+        elif _is_by_path(item):
             if os.path.basename(name).startswith("secrets."):  # its host names look like paths
                 raise usage(f"{name}: secrets do not belong in the tree, where they would be copied to every node")
             rows += [(f"{name}, {path}", {"path": path, "value": value}) for path, value in item.items()]
         elif not _is_row(item):
             raise usage(f"{where}: not a line of a dump (no path)")
-        elif "path" in item:
-            rows.append((where, item))
     if check is not None:
         for row in rows:
             check(*row)

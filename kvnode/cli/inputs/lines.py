@@ -14,7 +14,6 @@ import os
 import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -30,8 +29,7 @@ from kvnode.data.counters import counter_of_run_share, is_number, share_among
 _LIVE: Final = timedelta(seconds=10)
 
 
-@dataclass(frozen=True, slots=True)
-class Item:
+class Item(msgspec.Struct, frozen=True):
     """The path of an input line and its winning version."""
 
     path: Path
@@ -92,7 +90,7 @@ def item_of(where: str, row: dict[str, Any], now: datetime | None = None) -> Ite
 
     Give the time `now` for the rows of a pipe, where ``kv watch`` may pass on changes as they happen.
     """
-    if not row.keys() & {"versions", "value"} and row.keys() & {"node", "below"}:
+    if "value" not in row and "versions" not in row and row.keys() & {"node", "below"}:
         raise usage(f"{where}: no value; export with kv list, without --keys")
     try:
         if "versions" not in row and "value" in row:

@@ -78,7 +78,7 @@ async def read_lines(fd: int, name: str, drained: Drained | None = None) -> Asyn
         for line in lines:
             number += 1
             if line.strip():
-                yield number, decode(line, f"{name}, line {number}")
+                yield number, line.decode() if line.isascii() else decode(line, f"{name}, line {number}")
         if len(rest) > MAX_LINE_BYTES:
             raise usage(f"{name}, line {number + 1}: longer than {MAX_LINE_BYTES} bytes")
         if drained is not None:
