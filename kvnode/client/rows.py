@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from kvnode.core.path import Path
-from kvnode.core.ticks import Dot, is_incarnation
+from kvnode.core.ticks import Dot, is_incarnation, name_of
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
 
 from .errors import refused
-from .items import MISSING, OMITTED, Change, Gap, Reading, Sibling, Uptodate, Written
+from .items import MISSING, NO_DOT, OMITTED, Change, Gap, Reading, Sibling, Uptodate, Written
 
 if TYPE_CHECKING:
     from kvnode.model.holds import Decision
@@ -29,18 +31,30 @@ def dot_of(text: str) -> Dot:
 
 def reading_row(reading: Reading, *, conflict: bool = True) -> dict[str, Any]:
     """Build a row with a reading's path, origin and value. The value is omitted if only keys were requested."""
-    row: dict[str, Any] = {"path": str(reading.path)}
-    if reading.value is not OMITTED:
-        row["value"] = to_data(reading.value)
-    row |= {
-        "node": reading.node,
-        "tick": reading.tick,
-        "time": rfc3339(reading.time),
+    dot = reading.dot
+    row: dict[str, Any] = {
+        "path": str(reading.path),
+        "value": None if reading.value is OMITTED else to_data(reading.value),
+        "node": name_of(dot.inc),
+        "tick": dot.tick,
+        "time": _time_text(reading.time_ms),
         "author": reading.author,
+        "conflict": reading.conflict,
     }
-    if conflict:
-        row["conflict"] = reading.conflict
-    return row | lease_row(reading) | _version_row(reading)
+    if reading.value is OMITTED:
+        del row["value"]
+    if not conflict:
+        del row["conflict"]
+    if reading.lease is not None:
+        row |= lease_row(reading)
+    row |= _version_row(reading)
+    return row
+
+
+@lru_cache(256)
+def _time_text(ms: int) -> str:
+    """Format the time of a write. The rows of one batch share it."""
+    return rfc3339(datetime.fromtimestamp(ms / 1000, UTC))
 
 
 def _version_row(reading: Reading) -> dict[str, Any]:
@@ -86,10 +100,12 @@ def sibling_row(sibling: Sibling, *, cut: bool = False) -> dict[str, Any]:
 
 def details_row(reading: Reading) -> dict[str, Any]:
     """Build a row with all details of a value."""
-    return reading_row(reading) | {
-        "dots": sorted(map(str, reading.dots)),
-        "siblings": siblings_rows(reading),
-    }
+    row = reading_row(reading)
+    if reading.others or reading.own or reading.deleted or reading.dot == NO_DOT or "value" not in row:
+        return row | {"dots": sorted(map(str, reading.dots)), "siblings": siblings_rows(reading)}
+    row["dots"] = [row["dot"]]
+    row["siblings"] = [{field: row[field] for field in ("dot", "value", "time", "author", "node")}]
+    return row
 
 
 def written_row(path: Path, written: Written) -> dict[str, Any]:

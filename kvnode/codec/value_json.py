@@ -19,6 +19,7 @@ MAX_JSON_CHARS: Final = 16 << 20
 """The longest text that :func:`load_json` reads: the JSON of a value is longer than its packed form."""
 _SHORT_TEXT: Final = 1 << 16
 """ASCII text below this length is certain to be a valid value."""
+_SMALL_BITS: Final = 64
 
 
 def to_json(value: Any, *, canonical: bool = False) -> Any:
@@ -26,7 +27,13 @@ def to_json(value: Any, *, canonical: bool = False) -> Any:
 
     Raises the same errors as :func:`pack` for an invalid value.
     """
-    if type(value) is str and value.isascii() and len(value) < _SHORT_TEXT:
+    kind = type(value)
+    if (
+        (kind is float and math.isfinite(value))
+        or kind is bool
+        or (kind is int and value.bit_length() < _SMALL_BITS)
+        or (kind is str and value.isascii() and len(value) < _SHORT_TEXT)
+    ):
         return value
     return _to_json(unpack(pack(value, canonical=canonical)))
 

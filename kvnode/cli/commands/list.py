@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from kvnode.cli.arguments.rows import below_argument, depth_option, keys_option, pattern_option
@@ -61,10 +62,11 @@ async def _table(out: Output, rows: AsyncIterator[tuple[Reading, Verdict | None]
     """Print the rows and return their count."""
     count = 0
     now = datetime.now(UTC)
+    age_of = lru_cache(256)(lambda ms: age(datetime.fromtimestamp(ms / 1000, UTC), now))
     table = Table(out, ("PATH", *(() if keys else ("VALUE",)), "AGE", "NODE", "AUTHOR"))
     async for r, verdict in rows:
         value = () if keys else (marked(r, verdict),)
-        table.add(str(r.path), *value, age(r.time, now), r.node, r.author or "-")
+        table.add(str(r.path), *value, age_of(r.time_ms), r.node, r.author or "-")
         count += 1
     table.end()
     return count

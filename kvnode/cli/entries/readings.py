@@ -85,7 +85,9 @@ async def advise(console: Console, out: Output, path: Path, pattern: Pattern | N
 
 def marked(reading: Reading, verdict: Verdict | None = None) -> str:
     """Format the value, marking a conflict, and any quality but fresh."""
-    quality = STALE_MARK if reading.expired else ""
+    text = short_value(reading.value)
+    if reading.conflict:
+        text += f" {CONFLICT_MARK}"
     if verdict is not None and not verdict.is_fresh:
-        quality = f"({verdict.quality})"
-    return " ".join((short_value(reading.value), *filter(None, (CONFLICT_MARK if reading.conflict else "", quality))))
+        return f"{text} ({verdict.quality})"
+    return f"{text} {STALE_MARK}" if reading.expired else text

@@ -36,12 +36,15 @@ def short_value(value: Any) -> str:
     """Format a value on one line. Text is quoted unless ``kv set`` would read it back unchanged."""
     if isinstance(value, str) and value and _reads_as_itself(value):
         return value
-    return printable(json_line(to_data(value)))
+    data = to_data(value)
+    return repr(data).lower() if isinstance(data, int | float) else printable(json_line(data))
 
 
 def _reads_as_itself(text: str) -> bool:
     if text[0] in "\"'" or ANY_CONTROL.search(text):
         return False
+    if text[0].isalpha() and text[-1].isalnum() and len(text) > len("false"):  # no constant, number or JSON
+        return True
     try:
         return bool(parse_value(text) == text)
     except ValueTextError:

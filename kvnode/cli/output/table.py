@@ -26,7 +26,7 @@ class Table:
 
     def add(self, *cells: str) -> None:
         """Add a row. Cells may hold any text."""
-        self._rows.append(tuple(map(printable, cells)))
+        self._rows.append(cells if "".join(cells).isprintable() else tuple(map(printable, cells)))
         if len(self._rows) > RICH_ROWS_MAX:
             self._print_plain()
 
@@ -38,19 +38,13 @@ class Table:
             self._print_plain()
 
     def _print_plain(self) -> None:
-        for at in range(len(self._widths)):
-            longest = max(len(row[at]) for row in self._rows)
-            self._widths[at] = max(self._widths[at], min(longest, _COLUMN_MAX))
-        if not self._started:
-            self._started = True
-            self._line(self._headings)
-        for row in self._rows:
-            self._line(row)
+        longest = (min(max(map(len, column)), _COLUMN_MAX) for column in zip(*self._rows, strict=True))
+        self._widths = list(map(max, self._widths, longest))
+        aligned = "  ".join(f"%-{width}s" for width in self._widths)
+        rows = self._rows if self._started else [self._headings, *self._rows]
+        self._started = True
+        self._out.line("\n".join([(aligned % row).rstrip() for row in rows]))
         self._rows.clear()
-
-    def _line(self, cells: Sequence[str]) -> None:
-        padded = (cell.ljust(width) for cell, width in zip(cells, self._widths, strict=True))
-        self._out.line("  ".join(padded).rstrip())
 
     def _print_rich(self) -> None:
         from rich.console import Console
