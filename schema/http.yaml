@@ -309,6 +309,8 @@ paths:
       summary: Read points for a plot
       parameters:
         - $ref: "#/components/parameters/path"
+        - $ref: "#/components/parameters/period"
+        - $ref: "#/components/parameters/zone"
         - {name: start, in: query, description: "RFC 3339, or an age such as 7d. Default: a day before the end.", schema: {type: string}}
         - {name: end, in: query, description: "RFC 3339, or an age such as 7d. Default: now.", schema: {type: string}}
         - {name: most, in: query, description: "The number of points; 5000 at most.", schema: {type: integer, default: 1000}}
@@ -320,14 +322,17 @@ paths:
   /totals/{path}:
     get:
       operationId: getTotals
-      summary: Read a counter's increase, or the energy of a power, by day
+      summary: Read a counter's increase, or the energy of a power, by period
       parameters:
         - $ref: "#/components/parameters/path"
-        - {name: start, in: query, description: "RFC 3339, or an age such as 7d; 400 days at most.", schema: {type: string}}
-        - {name: zone, in: query, description: "The time zone of the days, such as Europe/Berlin. The default is that of the recording host.", schema: {type: string}}
+        - $ref: "#/components/parameters/period"
+        - $ref: "#/components/parameters/zone"
+        - {name: start, in: query, description: "RFC 3339, or an age such as 7d. Not with period.", schema: {type: string}}
+        - {name: end, in: query, description: "RFC 3339, or an age such as 7d. Default: now.", schema: {type: string}}
+        - {name: by, in: query, description: "The length of a row. The default depends on period, or else is day.", schema: {enum: [hour, day, week, month, year]}}
       responses:
         "200":
-          description: One row for each day.
+          description: "One row for each hour, day, week, month or year; 10000 at most."
           content: {application/json: {schema: {$ref: "#/components/schemas/Totals"}}}
         default: {$ref: "#/components/responses/Problem"}
   /logbook:
@@ -336,6 +341,8 @@ paths:
       summary: List changes with their causes, newest first
       parameters:
         - $ref: "#/components/parameters/below"
+        - $ref: "#/components/parameters/period"
+        - $ref: "#/components/parameters/zone"
         - {name: before, in: query, description: "RFC 3339, or an age such as 7d. For the next page, give the time of the last row.", schema: {type: string}}
         - {name: limit, in: query, description: Rows of the same millisecond are added beyond it., schema: {type: integer, default: 200, maximum: 1000}}
       responses:
@@ -735,6 +742,8 @@ components:
   parameters:
     path: {name: path, in: path, required: true, schema: {$ref: "#/components/schemas/Path"}}
     below: {name: path, in: query, description: "Only entries at and below this path.", schema: {type: string}}
+    period: {name: period, in: query, description: "Such as 2026-12-24, 2026-W52, 2026-12, 2026, 2026-01-15..2026-02-14 or 7d.", schema: {type: string}}
+    zone: {name: zone, in: query, description: "The time zone of the calendar, such as Europe/Berlin. The default is the house's; with start, that of the recording host.", schema: {type: string}}
     pattern: {name: pattern, in: query, description: "Only paths that match, such as home.+.temp.", schema: {type: string}}
     depth: {name: depth, in: query, description: "Only this many levels.", schema: {type: integer, minimum: 0}}
     limit: {name: limit, in: query, description: "The number of rows; 1000 at most.", schema: {type: integer, minimum: 1}}
@@ -939,6 +948,8 @@ components:
       type: object
       required: [rows]
       properties:
+        period: {$ref: "#/components/schemas/Bounds"}
+        by: {enum: [hour, day, week, month, year]}
         rows:
           type: array
           items:
@@ -948,7 +959,9 @@ components:
               start: {$ref: "#/components/schemas/Time"}
               value: {type: [number, "null"]}
               unit: {type: [string, "null"]}
-              covered: {type: number, description: The share of the day for which the value was known.}
+              end: {$ref: "#/components/schemas/Time"}
+              period: {type: string, description: Its local name such as 2026-12.}
+              covered: {type: number, description: The share of its time for which the value was known.}
     Uses:
       type: object
       required: [rows]
@@ -1089,6 +1102,13 @@ components:
         current: {type: array, items: {$ref: "#/components/schemas/Version"}}
         past: {type: array, items: {$ref: "#/components/schemas/Version"}}
         more: {type: boolean}
+    Bounds:
+      type: object
+      description: The whole period in seconds since 1970.
+      required: [start, end]
+      properties:
+        start: {type: number}
+        end: {type: number}
     Series:
       type: object
       required: [path, start, end, source, times, mean, low, high, gaps, unit, record]
@@ -1096,6 +1116,7 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         start: {type: number}
         end: {type: number}
+        period: {$ref: "#/components/schemas/Bounds"}
         source: {enum: [history, summary], description: Recorded points or means of intervals.}
         times: {type: array, items: {type: number}, description: Seconds since 1970.}
         mean: {type: array, items: {type: [number, "null"]}, description: A null begins a gap.}
