@@ -14,7 +14,7 @@ import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
-from pathlib import PurePath
+from pathlib import Path
 from typing import Final
 
 from kvnode.core.effects import Loaded
@@ -171,7 +171,7 @@ def read_only(path: str) -> Iterator[sqlite3.Connection]:
             stack.callback(_remove, index)
         # With immutable=1, SQLite creates no index for its log, but does not read the log either.
         mode = "mode=ro" if log else "mode=ro&immutable=1"
-        uri = f"{PurePath(path).as_uri()}?{mode}"
+        uri = f"{Path(path).as_uri()}?{mode}"
         db = stack.enter_context(contextlib.closing(sqlite3.connect(uri, uri=True)))
         db.isolation_level = None
         db.text_factory = bytearray

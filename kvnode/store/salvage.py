@@ -13,7 +13,7 @@ import os
 import sqlite3
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
-from pathlib import PurePath
+from pathlib import Path
 from typing import Final
 
 from .checksums import Tally
@@ -93,7 +93,7 @@ def _keep_doubts(record: bytes, doubts: Doubts) -> None:
 
 def _open_damaged(path: str) -> sqlite3.Connection:
     """Open the damaged file read-only, so that it stays unchanged."""
-    db = sqlite3.connect(f"{PurePath(path).as_uri()}?mode=ro", uri=True, isolation_level=None)
+    db = sqlite3.connect(f"{Path(path).as_uri()}?mode=ro", uri=True, isolation_level=None)
     db.text_factory = bytearray
     return db
 
