@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from kvnode.codec import admin_messages as ip
+from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest, known_of, ranges_of
 from kvnode.core.entry import Siblings, Version, decode_record
 from kvnode.core.messages import KeyRange
@@ -19,10 +20,10 @@ from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot, Known
 
 from .arguments import scope_of
-from .calls import done_value
+from .calls import done_value, unexpected
 from .errors import ProtocolError
 from .history import History, history_of, since_ms
-from .items import ABSENT, Sibling, value_of
+from .items import ABSENT, Reading, Sibling, reading_of, value_of
 from .liveness import while_node_answers
 from .outline import OutlineStream
 from .session import Session
@@ -55,6 +56,11 @@ class Inspection:
         """Stream the readings down to `depth`, and the number of values in each branch that goes deeper."""
         self._session.listed.append(path)
         return OutlineStream(self._session, scope_of(path, pattern, depth))
+
+    async def readings(self, paths: Iterable[Path]) -> list[Reading | None]:
+        """Read many entries at once, with None for no value. Unlike a listing, they need not show one moment."""
+        requests = [p.Get(self._session.next_id(), path.key) for path in paths]
+        return [_reading_in(answer) for answer in await self._session.read_all(requests, TIMEOUT_S)]
 
     # -- history -----------------------------------------------------------------------------------------------
 
@@ -181,3 +187,9 @@ def sibling_of(version: Version) -> Sibling:
 def _set_aside(row: ip.AsideRow) -> SetAside:
     (version,) = decode_record(row.record)
     return SetAside(row.number, sibling_of(version), row.why, datetime.fromtimestamp(row.wall / 1000, UTC))
+
+
+def _reading_in(answer: p.Answer) -> Reading | None:
+    if not isinstance(answer, p.Got):
+        raise unexpected(answer)
+    return None if answer.row is None else reading_of(answer.row)

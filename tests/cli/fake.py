@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pickle
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -72,6 +72,13 @@ class FakeClient:
     trust: Trust = field(default_factory=Trust)
     inspection: Any = None
     """In the place of kvnode.client.inspection.Inspection."""
+
+    def __post_init__(self) -> None:
+        self.inspection = self.inspection or self
+
+    async def readings(self, paths: Iterable[Path]) -> list[Reading | None]:
+        self._called("readings")
+        return [self.entries.get(path) for path in paths]
 
     def put(self, *readings: Reading) -> FakeClient:
         """Enter these."""

@@ -168,11 +168,9 @@ class Loader:
 
     async def _differing(self, items: dict[Path, Item]) -> dict[Path, Reading | None]:
         """Return the node's values that differ from the items, in their order. None stands for no value."""
-        from kvnode.client.bulk_reads import read_all
-
         with self._link.limit():
             await self._await_link()
-            present = await read_all(self._link.client, items)
+            present = await self._link.client.inspection.readings(items)
         pairs = zip(items.values(), present, strict=True)
         return {item.path: reading for item, reading in pairs if reading is None or not _is_same(reading, item)}
 

@@ -241,7 +241,26 @@ def test_a_portal_of_ones_own() -> None:
 
 def test_a_forked_child_cannot_use_a_follow_stream_of_its_parent(monkeypatch: pytest.MonkeyPatch) -> None:
     with client() as kv, kv.follow("a") as items:
-        monkeypatch.setattr(items, "_owner", object())  # after a fork, the host runs a new client
+        monkeypatch.setattr(items._reader, "_owner", object())  # after a fork, the host runs a new client
         for use in (items.take, lambda: items.add("b"), lambda: items.remove("a"), lambda: next(items)):
             with pytest.raises(Closed, match="parent process"):
                 use()
+
+
+def test_a_follow_stream_keeps_its_order_between_single_items_and_take() -> None:
+    with client() as kv:
+        kv.batch([Put(f"w.{name}", name) for name in "abc"])
+        with kv.follow("w.#") as items:
+            seen = [next(items), *items.take()]
+            assert [item.value for item in seen[:3]] == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize("closed", ["stream", "client"])
+def test_what_was_read_ahead_is_not_yielded_after_a_close(closed: str) -> None:
+    with client() as kv:
+        kv.batch([Put(f"w.{name}", name) for name in "abc"])
+        items = kv.follow("w.#")
+        assert next(items).value == "a"
+        (items if closed == "stream" else kv).close()
+        with pytest.raises(Closed):
+            next(items)
