@@ -33,7 +33,7 @@ from kvagents.framework.past.flows import PAGE, QUARTER, Flows, flows_of
 from kvagents.framework.past.from_node import meaning_of, recorded
 from kvagents.framework.past.periods import Period, name_of
 from kvagents.framework.past.track import HOUR, SECOND, By, Track, micros
-from kvnode.client import Client, Refused
+from kvnode.client import Client, NotFound, Refused
 from kvnode.client.house import house_locale
 from kvnode.client.points import load_subtree, visible
 from kvnode.core.path import Path
@@ -129,10 +129,22 @@ async def read_house(kv: Client, site: Path | None = None, known: tuple[Points, 
     meters = find_meters(devices, points, settings, of_site)
     if of_site is not None and dest != sites[0]:  # the house's other meters are in the bill of its first site
         meters = meters[: len(of_site.roles)]
+    meters = [meter for meter in meters if meter.device is not None or await _may_read(kv, meter.path)]
     currency = (of_site and of_site.currency) or settings.currency or (await house_locale(kv) or Locale()).currency
     parts = (part for device in devices.values() for part in device.parts)
     prices = [part.path for part in parts if scale_between((part.point.unit or "").partition("/")[2], "kWh")]
     return House(settings, meters, currency, prices, sites, dest, of_site)
+
+
+async def _may_read(kv: Client, path: Path) -> bool:
+    """Return False for a path that the settings or a site name, but that is hidden from the user."""
+    try:
+        await kv.get(path)
+    except NotFound:
+        return True
+    except Refused as error:
+        return error.code != "denied"
+    return True
 
 
 async def _read_devices(kv: Client) -> tuple[Points, Devices]:
