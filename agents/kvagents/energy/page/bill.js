@@ -84,24 +84,28 @@ function change(now, then, written) {
 function figures({ of }, { bill, earlier }) {
   const amount = of(bill.total);
   const then = earlier && of(earlier.bill.total);
-  const inMoney = (/** @type {number} */ value) => money(value, bill.currency);
-  const note = (/** @type {unknown} */ text, kind = "quiet") =>
-    text ? html`<span class="${kind} small">${text}</span>` : nothing;
-  const isKnown = typeof amount?.kwh === "number";
-  return html`<td class="number">
-      ${isKnown ? html`<b>${energy(amount.kwh ?? 0)}</b>` : nothing}
-      ${note(earlier && change(amount?.kwh, then?.kwh, energy), "earlier")}
-    </td>
-    <td class="number">
-      ${typeof amount?.money === "number" ? inMoney(amount.money) : nothing}
-      ${note(typeof then?.money === "number" && inMoney(then.money), "earlier")}
-    </td>`;
+  const inMoney = (/** @type {Amount | undefined} */ one) =>
+    typeof one?.money === "number" ? money(one.money, bill.currency) : nothing;
+  const before = amount?.kwh === null && !amount.missing_s ? "" : change(amount?.kwh, then?.kwh, energy);
+  const compared = html`<td class="number earlier small then">${before}</td>
+    <td class="number earlier small">${inMoney(then)}</td>`;
+  return html`<td class="number">${typeof amount?.kwh === "number" ? html`<b>${energy(amount.kwh)}</b>` : nothing}</td>
+    <td class="number">${inMoney(amount)}</td>
+    ${earlier ? compared : nothing}`;
 }
 
 /** Return what is missing of an amount. @param {Amount | undefined} amount */
 function remarks(amount) {
   const lacksPrice = amount?.unpriced_kwh && amount.money !== null && t("partly without a price");
   return [gapOf(amount), lacksPrice].filter(Boolean).join(", ");
+}
+
+/** Say what the amount to pay leaves out. @param {Row} total */
+function omissions(total) {
+  const [bought, sold] = [IMPORT.of(total), FEED_IN.of(total)];
+  const lacksEarnings =
+    sold?.unpriced_kwh && t("{energy} fed in without a price", { energy: energy(sold.unpriced_kwh) });
+  return [remarks(bought), lacksEarnings].filter(Boolean).join(", ");
 }
 
 /** @type {(line: Line, loaded: Loaded, name?: unknown, detail?: string) => unknown} */
@@ -137,10 +141,12 @@ function headline({ bill: { total, currency }, earlier }) {
   const inMoney = (/** @type {number} */ value) => money(value, currency);
   const before = typeof then?.balance === "number" && change(sign * (balance ?? 0), sign * then.balance, inMoney);
   const shareBefore = typeof then?.self_sufficiency === "number" && percent(then.self_sufficiency);
+  const omitted = balance !== null && omissions(total);
   return html`<dl class="figures headline">
-    ${balance === null ? nothing : figure(sign < 0 ? t("In credit") : t("To pay"), inMoney(sign * balance), before)}
-    ${share === null ? nothing : figure(t("Self-sufficiency"), percent(share), shareBefore)}
-  </dl>`;
+      ${balance === null ? nothing : figure(sign < 0 ? t("In credit") : t("To pay"), inMoney(sign * balance), before)}
+      ${share === null ? nothing : figure(t("Self-sufficiency"), percent(share), shareBefore)}
+    </dl>
+    ${omitted ? html`<p class="gap-note small omitted">${t("Incomplete")}: ${omitted}</p>` : nothing}`;
 }
 
 /** Return the rows of a file with all that the page shows. @param {Loaded} loaded */

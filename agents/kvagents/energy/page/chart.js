@@ -50,6 +50,16 @@ function labelOf({ by, rows }, { start }) {
 const reach = ({ layers }, row, sign = 1) =>
   layers.reduce((sum, layer) => sum + Math.max(sign * (layer.value(row) ?? 0), 0), 0);
 
+/** Return the size of each colour on one side of the line. @type {(view: View, row: Row, sign: number) => [string, number][]} */
+function pieces({ layers }, row, sign) {
+  const sizes = new Map();
+  for (const { colour, value } of layers) {
+    const size = sign * (value(row) ?? 0);
+    if (size > 0) sizes.set(colour, size + (sizes.get(colour) ?? 0));
+  }
+  return [...sizes];
+}
+
 /** Return a round distance between lines, of which two to four fit into `span`. @param {number} span */
 function gridStep(span) {
   const power = 10 ** Math.floor(Math.log10(span / 4));
@@ -75,15 +85,13 @@ export class Chart {
     const at = rows.findIndex((row) => row.start === this.#picked);
     const gaps = rows.map((row) => view.layers.some((layer) => layer.gap(row)));
 
-    const piece = (/** @type {Row} */ row, /** @type {number} */ sign) => (/** @type {Layer} */ layer) => {
-      const size = sign * (layer.value(row) ?? 0);
-      return size > 0 ? html`<i data-colour=${layer.colour} .style=${`height: ${share(size)}`}></i>` : nothing;
-    };
+    const piece = (/** @type {[string, number]} */ [colour, size]) =>
+      html`<i data-colour=${colour} .style=${`height: ${share(size)}`}></i>`;
     const bar = (/** @type {Row} */ row, /** @type {number} */ place) => {
       const mark = before[place] ? reach(view, before[place]) : 0;
       return html`<span class="column ${gaps[place] ? "gap" : ""} ${place === at ? "picked" : ""}">
         <i .style=${`height: ${share(above - reach(view, row))}`}></i>
-        ${[...view.layers].reverse().map(piece(row, 1))}${view.layers.map(piece(row, -1))}
+        ${pieces(view, row, 1).reverse().map(piece)}${pieces(view, row, -1).map(piece)}
         ${mark ? html`<b .style=${`top: ${share(above - mark)}`}></b>` : nothing}
       </span>`;
     };

@@ -15,6 +15,7 @@
 export const SETTINGS = "web.energy";
 /** @type {Role[]} */
 const ROLES = ["meter", "solar", "battery", "consumers", "ignored"];
+const CENTS = /^(c|ct|cents?|¢|p|rp|öre|øre)$/i;
 
 /** @param {any} value */
 const listed = (value) => (value === undefined || value === null || value === false ? [] : [value].flat());
@@ -68,3 +69,21 @@ export function inForce(tariffs, day) {
   }
   return withoutEmpty({ ...merged, since: undefined });
 }
+
+/**
+ * Take the unit off an amount as a bill prints it, such as "32,49 ct/kWh". The server reads the number that remains.
+ * @type {(typed: string, currency: string) => {text: string, isCents: boolean}}
+ */
+export function withoutCurrency(typed, currency) {
+  let isCents = false;
+  const unit = (/** @type {string} */ word) => {
+    if (CENTS.test(word)) isCents = true;
+    else if (!/^([€$£]|euros?)$/i.test(word) && word.toLowerCase() !== currency.trim().toLowerCase()) return word;
+    return "";
+  };
+  const text = typed.replace(/\/\s*kwh/gi, "").replace(/[€$£¢]|\p{L}+/gu, unit);
+  return { text: text.trim().replace(/(?<=\d)[.,][-–]$/, ""), isCents };
+}
+
+/** @param {number} cents */
+export const fromCents = (cents) => Number((cents / 100).toPrecision(12));

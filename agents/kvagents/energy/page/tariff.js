@@ -13,7 +13,7 @@ import { html, nothing, ref, render, repeat } from "../../vendor/lit.js";
 import { locale, t } from "../../words.js";
 import { localTime } from "../../zone.js";
 import { money, price } from "./amounts.js";
-import { SETTINGS, inForce, withTariff, withoutTariff } from "./settings.js";
+import { SETTINGS, fromCents, inForce, withTariff, withoutCurrency, withoutTariff } from "./settings.js";
 
 /** @typedef {import("./loader.js").Bill} Bill */
 /** @typedef {import("./settings.js").Entry} Entry */
@@ -77,14 +77,12 @@ const amountField = (id, label, value, hint) =>
     ${hint ?? nothing}
   </div>`;
 
-/** Read a field that holds money. It may be empty, or name its currency. @type {(id: string, label: string) => Promise<number | undefined>} */
+/** Read a field that holds money. It may be empty, or name its currency or cents. @type {(id: string, label: string) => Promise<number | undefined>} */
 async function amountIn(id, label) {
-  const currency = entered("currency").trim().toLowerCase();
-  const signs = (/** @type {string} */ word) => (word.toLowerCase() === currency ? "" : word);
-  const text = entered(id)
-    .replace(/[€$£]|\/\s*kwh/gi, "")
-    .replace(/\p{L}+/gu, signs);
-  return text.trim() ? understand(text, { type: "number", min: -1e6, max: 1e6, label }) : undefined;
+  const { text, isCents } = withoutCurrency(entered(id), entered("currency"));
+  if (!text && !isCents) return undefined;
+  const value = await understand(text, { type: "number", min: -1e6, max: 1e6, label });
+  return isCents ? fromCents(value) : value;
 }
 
 /** @type {(id: string, label: string) => Promise<number | undefined>} */
@@ -92,7 +90,7 @@ async function priceIn(id, label) {
   const value = await amountIn(id, label);
   const currency = entered("currency").trim();
   if (value !== undefined && value >= DEAR.price && DEAR.currencies.test(currency)) {
-    const gaps = { label, price: price(value, currency), cents: editable(Number((value / 100).toPrecision(12))) };
+    const gaps = { label, price: price(value, currency), cents: editable(fromCents(value)) };
     throw new Refusal(t("{label}: {price} is too much for one kWh. If you mean cents, write {cents}.", gaps));
   }
   return value;

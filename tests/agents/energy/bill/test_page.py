@@ -108,12 +108,15 @@ def test_http_and_the_command_line_agree(node, web, logins):
         assert web.ask("GET", f"energy?{mistake}", headers=headers).status == 400
 
 
-def test_a_bill_has_only_what_the_login_may_read(web, logins):
+def test_a_bill_has_only_what_the_login_may_read(node, web, logins):
+    at_node(node, lambda kv: kv.set("web.energy", SETTINGS | {"consumers": ["home.safe.heater.power"]}))
+
     def bill(user):
         headers = {"Authorization": f"Bearer {user}:{logins[user]}"}
         return web.ask("GET", "energy?period=2025-06&zone=Europe/Berlin", headers=headers).data
 
     family, tenant = bill("family"), bill("tenant")
+    at_node(node, lambda kv: kv.set("web.energy", SETTINGS))
     assert "safe" not in json.dumps(family)
     assert (family["total"]["balance"], list(family["total"]["consumers"])) == (71.64, ["home.washer.power"])
     assert [meter["path"] for meter in tenant["meters"]] == ["home.washer.power"]
@@ -137,6 +140,7 @@ def test_the_owner_steps_compares_and_enters_a_night_rate(visit, node):
             re.compile(r"238\.8 kWh.*310\.0 kWh \(.23 %\).*3 h not rec", re.S)
         )
         expect(row(page, "Not metered")).to_contain_text("250.8 kWh")
+        expect(page.locator(".omitted")).to_have_text("Incomplete: 3 h not recorded, 120.0 kWh fed in without a price")
         chart = page.get_by_role("slider", name="Energy over time")
         expect(chart.locator(".gap")).to_have_count(1)
         chart.locator(".gap").tap()
@@ -151,7 +155,7 @@ def test_the_owner_steps_compares_and_enters_a_night_rate(visit, node):
         button(page, "Price per kWh").tap()
         page.get_by_label("Price per kWh").fill("32,49")
         button(page, "Add a night rate").tap()
-        page.get_by_label("Price in this time").fill("0.2 €")
+        page.get_by_label("Price in this time").fill("20 ct/kWh")
         page.get_by_label("Fee for each month").fill("15")
         page.get_by_label("Valid from").fill("2025-06-10")
         page.keyboard.press("Enter")

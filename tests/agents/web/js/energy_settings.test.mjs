@@ -1,7 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { inForce, withRole, withTariff, withoutTariff } from "../../../../agents/kvagents/energy/page/settings.js";
+import {
+  fromCents,
+  inForce,
+  withRole,
+  withTariff,
+  withoutCurrency,
+  withoutTariff,
+} from "../../../../agents/kvagents/energy/page/settings.js";
 
 const NIGHT = { from: "22:00", to: "06:00", price: 0.2 };
 
@@ -33,4 +40,12 @@ test("a meter has one role, by whichever of its paths it was named", () => {
   const entry = { meter: false, solar: { $path: "home.a" }, ignored: ["home.b"] };
   assert.deepEqual(withRole(entry, meter, "ignored"), { meter: false, ignored: ["home.b", "home.a.power"] });
   assert.deepEqual(withRole(entry, meter, "meter"), { meter: "home.a.power", ignored: ["home.b"] });
+});
+
+test("an amount may be typed as a bill prints it", () => {
+  const typed = { "32,49 ct/kWh": ["32,49", true], "€0.30": ["0.30", false], "12,- chf": ["12", false] };
+  for (const [given, [text, isCents]] of Object.entries({ ...typed, "3 apples": ["3 apples", false] })) {
+    assert.deepEqual(withoutCurrency(given, "CHF"), { text, isCents });
+  }
+  assert.equal(fromCents(32.49), 0.3249);
 });

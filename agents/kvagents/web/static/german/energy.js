@@ -65,6 +65,8 @@ export default {
   "From the battery": "Aus der Batterie",
   "{share} % solar": "{share} % Sonne",
   "partly without a price": "teils ohne Preis",
+  "{energy} fed in without a price": "{energy} ohne Preis eingespeist",
+  "Incomplete": "Unvollständig",
   "Price": "Preis",
   "Price per kWh": "Preis je kWh",
   "Currency": "Währung",
