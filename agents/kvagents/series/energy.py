@@ -23,6 +23,8 @@ from kvnode.core.path import Path
 MOST_KEPT_PAGES: Final = 600
 MOST_KEPT_NUMBERS: Final = 500_000
 """That is 4 MB. Five years of 100 meters by month take a sixth of it."""
+PERIODS_PER_PART: Final = 2_000
+"""One part of an answer has as many paths as fit into these periods, or 128 kB."""
 
 
 class _Arguments(msgspec.Struct):
@@ -84,8 +86,10 @@ class EnergyAnswers:
         now = micros(self._wall())
         recall = partial(self._priced.recall, await self._revisions(known, query, now))
         sums = await sums_of(query, paths, meanings, self._archive.flows, now, recall)
-        for path in paths:
-            yield {"path": path, "sums": sums[path].to_bytes() if path in sums else None}
+        per_part = max(PERIODS_PER_PART // len(query.edges), 1)
+        for at in range(0, len(paths), per_part):
+            part = paths[at : at + per_part]
+            yield [{"path": path, "sums": sums[path].to_bytes() if path in sums else None} for path in part]
 
     async def _revisions(self, paths: Collection[Path], query: Query, now: int) -> dict[int, object]:
         """Return the revisions of the query's pages. A remote database has none, since it changes unnoticed."""
