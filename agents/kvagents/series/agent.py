@@ -9,7 +9,7 @@ from copy import copy
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import ClassVar, Final, Literal, cast
+from typing import TYPE_CHECKING, ClassVar, Final, Literal, cast
 from urllib.parse import quote
 
 import anyio
@@ -30,29 +30,20 @@ from kvagents.framework import (
     Withheld,
     network_bus,
 )
-from kvagents.framework.past.track import DAY, SECOND
 from kvagents.framework.toolbox.origins import ALLOW
-from kvagents.series.admin import Admin
-from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan
-from kvagents.series.energy import EnergyAnswers
-from kvagents.series.expiry import ExpiryClock
-from kvagents.series.file import SYNC_S, File, opened
-from kvagents.series.folder import Folder
-from kvagents.series.logbook import KEEP, LOGBOOK
-from kvagents.series.logbook_reader import LogbookReader
-from kvagents.series.peers import Peers
-from kvagents.series.recorder import Recorder
 from kvagents.series.remote import Readable, load
-from kvagents.series.remote.archive import RemoteArchive
-from kvagents.series.remote.names import Names
-from kvagents.series.remote.outbox import Outbox, open_outbox
-from kvagents.series.remote.sender import send_forever
-from kvagents.series.store import Store
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.model.literals import MISFIT
+
+if TYPE_CHECKING:
+    from kvagents.series.answers import Archive
+    from kvagents.series.file import File
+    from kvagents.series.folder import Folder
+    from kvagents.series.recorder import Recorder
+    from kvagents.series.remote.outbox import Outbox
 
 TIDY_S: Final = 3_600.0
 EXPIRED: Final = "expired"
@@ -67,8 +58,8 @@ class Timing:
     peers_s: float = 5.0
     settle_s: float = 600.0
     """Time to finish an edit before anything is dropped."""
-    folder_s: float = SYNC_S
-    """Between checks that the open files still have their names."""
+    folder_s: float | None = None
+    """Between checks that the open files still have their names. By default, as often as they are synced."""
 
 
 class Series(AgentKind[Target]):
@@ -83,6 +74,13 @@ class Series(AgentKind[Target]):
     instances: ClassVar[Literal["one", "each"]] = "each"
     options: ClassVar[Sequence[Option]] = (ALLOW,)
     default_store: ClassVar[str] = EMBEDDED
+    running_modules = tuple(
+        f"kvagents.series.{name}"
+        for name in (
+            *("admin", "answers", "energy", "expiry", "logbook_reader", "peers"),
+            *("remote.archive", "remote.outbox", "remote.sender"),
+        )
+    )
 
     def __init__(self, timing: Timing | None = None, wall: Callable[[], datetime] = SYSTEM.now) -> None:
         self._timing: Final = timing or Timing()
@@ -122,10 +120,15 @@ class Series(AgentKind[Target]):
         self, connection: Connection, machine: Machine
     ) -> AsyncGenerator[tuple[File | Outbox, Recorder, Folder]]:
         """Open a store or a queue, and record into it."""
+        from kvagents.series.file import SYNC_S, opened
+        from kvagents.series.folder import Folder
+        from kvagents.series.recorder import Recorder
+        from kvagents.series.remote.outbox import open_outbox
+
         size = cast("int | None", connection.spec)
         place = machine.data / "queues" / quote(str(connection.path), safe="") if size else machine.data
         opening = open_outbox(place, size, self._wall) if size else opened(place, self._wall)
-        folder = Folder(place, self._timing.folder_s)
+        folder = Folder(place, self._timing.folder_s or SYNC_S)
         async with folder.locked(), opening as sink, folder.guarding(sink), anyio.create_task_group() as tasks:
             recorder = Recorder(sink, self._wall, self._timing.flush_s, gaps=not size)
             tasks.start_soon(recorder.run)
@@ -168,6 +171,10 @@ class Series(AgentKind[Target]):
                     await self._keep(spec, sink, recorder, folder, link)
 
     async def _keep(self, spec: Target, file: File, recorder: Recorder, folder: Folder, link: Link) -> None:
+        from kvagents.series.admin import Admin
+        from kvagents.series.logbook_reader import LogbookReader
+        from kvagents.series.peers import Peers
+
         recorder.configure(spec.rules, link.kv)
         link.up()
         await recorder.ready.wait()
@@ -194,6 +201,11 @@ class Series(AgentKind[Target]):
                 await peers.run(link.kv, "/".join(map(str, link.agent)), recorder, self._timing.peers_s)
 
     async def _tidy(self, spec: Target, file: File, recorder: Recorder, link: Link) -> None:
+        from kvagents.framework.past.track import DAY, SECOND
+        from kvagents.series.expiry import ExpiryClock
+        from kvagents.series.logbook import KEEP, LOGBOOK
+        from kvagents.series.store import Store
+
         place, rule_of, full = spec.entry / ("max_bytes",), recorder.recording.catalogue.rule_of, -math.inf
 
         def keep(path: Path) -> int:
@@ -227,6 +239,9 @@ class Series(AgentKind[Target]):
 
     async def _forward(self, spec: Target, outbox: Outbox, recorder: Recorder, link: Link) -> None:
         from kvagents.framework.toolbox.http_client import HttpClient  # most houses never need its memory
+        from kvagents.series.remote.archive import RemoteArchive
+        from kvagents.series.remote.names import Names
+        from kvagents.series.remote.sender import send_forever
 
         assert spec.server is not None
 
@@ -262,6 +277,9 @@ async def _report_problems(part: Recorder | Folder, link: Link, name: str, code:
 async def _answer(
     stack: ExitStack, archive: Archive, recorder: Recorder, link: Link, wall: Callable[[], datetime]
 ) -> None:
+    from kvagents.series.answers import Answers
+    from kvagents.series.energy import EnergyAnswers
+
     answers = Answers(archive, recorder.flush)
     bills = EnergyAnswers(archive, recorder.flush, wall)
     for call in (answers.points, answers.spans, answers.tracks, answers.paths, bills.energy):
