@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import chain, compress, pairwise
 from typing import Final
 
-from kvagents.framework.past.track import SECOND, Span, Track, clipped, summarized
+from kvagents.framework.past.track import NO_NUMBERS, SECOND, Span, Track, clipped, summarized
 
 MOST: Final = 5_000
 """The maximum number of points in one reply."""
@@ -47,8 +47,10 @@ def points_of(
 ) -> Points:
     """Downsample a track between two times to at most `most` points."""
     found = clipped(track, start, end)
-    if bool in set(map(type, found.values)):
+    types = set(map(type, found.values))
+    if bool in types:
         record = "state"
+    gaps = _gaps(found if types & NO_NUMBERS else Track(found.times[:1], found.values[:1]), start, end)
     if len(found.times) <= most:
         known = [
             (time / SECOND, float(value))
@@ -56,10 +58,9 @@ def points_of(
             if value is not None and not isinstance(value, str)
         ]
         times, values = [time for time, _ in known], [value for _, value in known]
-        return Points(times, values, values, values, unit, _gaps(found, start, end), kind, record)
+        return Points(times, values, values, values, unit, gaps, kind, record)
     edges = [start + (end - start) * at // most for at in range(most + 1)]
-    spans = summarized(Track(*found), edges, amounts=True, kind=kind)  # the quick way: the gain is not used
-    gaps = _gaps(found, start, end)
+    spans = summarized(found, edges, counts=False, kind=kind)
     if len(gaps) > most:  # too many to draw: only empty columns count
         return points_of_spans(spans, unit, kind, record)
     begins, ends = [gap[0] for gap in gaps], [round(gap[1] * SECOND) for gap in gaps]
@@ -97,7 +98,7 @@ def points_of_spans(
 def _gaps(track: Track, start: int, end: int) -> list[tuple[float, float]]:
     times, values = track
     unknown = [] if times and times[0] == start else [(start, times[0] if times else end)]
-    is_unknown = map((str, type(None)).__contains__, map(type, values))
+    is_unknown = map(NO_NUMBERS.__contains__, map(type, values))
     unknown += compress(pairwise(chain(times, [end])), is_unknown)
     return _joined_gaps(unknown)
 

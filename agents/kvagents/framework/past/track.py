@@ -27,6 +27,8 @@ AMOUNT: Final = "amount"
 By = Literal["hour", "day", "week", "month", "year"]
 _STRIDES: Final = {"day": timedelta(1), "week": timedelta(7), "month": timedelta(31), "year": timedelta(366)}
 """From the first day of a period to a day of the next."""
+NO_NUMBERS: Final = frozenset((str, type(None)))
+"""The types of values that a plot or a mean leaves out."""
 
 
 class Track(NamedTuple):
@@ -106,16 +108,22 @@ def summarized(
     restarts: Container[int] = (),
     *,
     amounts: bool = False,
+    counts: bool = True,
     kind: str | None = None,
 ) -> list[Span]:
     """Statistics for each interval between `edges`. Points before the first edge give the value that held there.
 
     A meter reading exactly on an edge closes the interval before it. Nothing is counted across a gap whose time is in
-    `restarts`. With `amounts`, each value is the gain of the period that begins at its time.
+    `restarts`. With `amounts`, each value is the gain of the period that begins at its time. Unless it `counts`, all
+    gains are 0.
     """
-    times = track.times
-    values = [None if type(value) is str else value for value in track.values]
-    gains = [value or 0.0 for value in values] if amounts else _gains(times, values, wraps, restarts)
+    times, values = track
+    has_gaps = not NO_NUMBERS.isdisjoint(map(type, values))
+    if has_gaps:
+        values = list(map(number, values))
+    gains: list[float] = []
+    if counts:
+        gains = [value or 0.0 for value in values] if amounts else _gains(times, values, wraps, restarts)
     at = bisect_right(times, edges[0])
     spans: list[Span] = []
     for start, end in pairwise(edges):
@@ -123,9 +131,10 @@ def summarized(
         held = [values[at - 1] if at else None, *values[at:stop]]
         last, limits = held[-1], [start, *times[at:stop], end]
         lengths = list(map(sub, limits[1:], limits))
-        if None in held:
+        known: list[Any] = held
+        if held[0] is None or (has_gaps and None in held):
             lengths = [length for length, value in zip(lengths, held, strict=True) if value is not None]
-        known = [value for value in held if value is not None]
+            known = [value for value in held if value is not None]
         covered, low, high = sum(lengths), min(known, default=None), max(known, default=None)
         mean = weighted_mean(kind, known, lengths) if covered and low != high else high
         gain = sum(gains[bisect_left(times, start) : stop] if amounts else gains[at:following], 0.0)
