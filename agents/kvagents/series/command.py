@@ -48,7 +48,7 @@ def _time_as_text(text: str) -> str:
     return text
 
 
-def _since_and_until(kind: click.ParamType) -> tuple[click.Option, click.Option]:
+def _since_and_until(kind: ParsedParam) -> tuple[click.Option, click.Option]:
     start = "Start: 7d, 2026-01-31, 12:30 (default: 1d)."
     return (
         click.Option(["--since"], type=kind, default="1d", metavar="TIME", help=start),
