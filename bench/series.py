@@ -24,7 +24,7 @@ import anyio
 
 from bench.flash import written_by
 from kvagents.framework.past import Past
-from kvagents.framework.past.track import DAY, HOUR, SECOND, Track, edges_of, gathered, summarized
+from kvagents.framework.past.track import DAY, HOUR, SECOND, Track, edges_of, summarized
 from kvagents.series import edits
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.meaning import About
@@ -84,7 +84,7 @@ def embedded(folder: FilePath, data: Readings, long: Track) -> list[float]:
         sizes = [(store.size() - empty) / len(data), (written_by(os.getpid()) - before) / len(data)]
         edits.insert(store, LONG, None, long)
         day = best_ms(lambda: store.read(LONG, END - DAY, END).times)
-        return [*sizes, day, best_ms(lambda: gathered(store.hours(LONG, START, END, END), edges_of(START, END, "day")))]
+        return [*sizes, day, best_ms(lambda: store.spans(LONG, edges_of(START, END, "day"), END))]
 
 
 def rows(file: FilePath, data: Readings, long: Track) -> list[float]:

@@ -19,8 +19,8 @@ CONTEXT: Final = 8
 """The number of readings loaded before a period."""
 LOOK_BACK: Final = 30
 """Maximum number of blocks searched for those readings."""
-_TIME_BITS: Final = 43
-_TIME_MASK: Final = (1 << _TIME_BITS) - 1
+TIME_BITS: Final = 43
+_TIME_MASK: Final = (1 << TIME_BITS) - 1
 NEVER: Final = _TIME_MASK * MS
 """Later than any point: the year 2248."""
 
@@ -279,7 +279,7 @@ def _pieces(track: Track) -> Iterator[Track]:
 
 
 def _key(series: int, time: int) -> int:
-    return series << _TIME_BITS | min(max(time // MS, 0), _TIME_MASK)
+    return series << TIME_BITS | min(max(time // MS, 0), _TIME_MASK)
 
 
 def _keys(series: int, start: int, end: int) -> tuple[int, int]:
