@@ -141,3 +141,25 @@ def test_the_rules_of_the_manual_are_german_sentences(german: Tab, web: WebProce
     for text in page.locator(".rule-head + p").all_inner_texts():
         own_words = re.sub(r"„[^“]*“|Hall motion and climate sensor", "", text)
         assert not re.search(r"[<>=*{}_]|home\.|undefined|Fehler|\b(while|is|and|or|not|turn|set)\b", own_words), text
+
+
+def test_a_new_rule_keeps_its_input_while_its_name_is_refused(tab: Tab, web: WebProcess):
+    page = tab.open("#/rules")
+    button(page, "New rule").click()
+    page.get_by_label("Name").fill("Hall")
+    page.get_by_label("Recipe").select_option("Time switch")
+    page.get_by_label("Device").select_option(label="Ceiling lamp")
+    button(page, "Save").click()
+    expect(page.locator("form").get_by_role("alert")).to_have_text("There is a rule of this name already.")
+    page.get_by_label("Name").fill("Evening")
+    button(page, "Save").click()
+    expect(page.get_by_role("article", name="house.Evening")).to_contain_text("turn Ceiling lamp on")
+
+
+def test_a_rule_without_its_description_can_still_be_switched_off(tab: Tab, web: WebProcess):
+    tab.allow("400")
+    tab.page.route("**/rules.describe", lambda route: route.continue_(post_data="{}"))
+    page = tab.open("#/rules")
+    expect(page.get_by_role("article")).to_contain_text("Its description could not be loaded.")
+    button(page, "Switch off house.hall").click()
+    web.wait_for(HALL, RULE | {"enabled": False})

@@ -115,6 +115,13 @@ MISTAKES = {
     "A rise or fall needs a period of at least a minute.": {"while": "change_over(temp, 5 s) > 1", "do": ON},
     "Add what the rule does after it has waited.": {"when": "door", "do": [ON, "5 min"]},
     "Choose when the rule acts, and what it does.": {"when": "door"},
+    "A rule has no attribute “wenn”.": {"wenn": "door", "do": ON},
+    "“bald” is not a length of time, such as “5 min”.": {"while": "door", "for": "bald", "do": ON},
+    "“morgens” is not a time of day, such as “07:30”.": {"at": "morgens", "do": ON},
+    "“soon” is not a date with a time.": {"when": "door", "paused": "soon", "do": ON},
+    "There is no time zone “Berlin”. Use a name such as “Europe/Berlin”.": {"at": "7am", "zone": "Berlin", "do": ON},
+    "A rule cannot have both “while” and “when”. Make two rules.": {"while": "door", "when": "door", "do": ON},
+    "The units in “temp > 3 W” do not match.": {"while": "temp > 3 W", "do": ON},
     "The rule is part of a loop, in which rules start each other: “It” → “It”.": {
         "when": "lamp",
         "do": {"lamp": {"expr": "not lamp"}},

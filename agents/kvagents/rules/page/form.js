@@ -85,6 +85,11 @@ export class RuleForm {
     return withPlainNumbers(this.#entry).rank > 0;
   }
 
+  /** What the check has found wrong, unless it only misses what the form asks for anyway. */
+  get #complaint() {
+    return this.#checked?.is_unfinished || this.#checked?.needs_place ? undefined : this.#checked?.problem;
+  }
+
   /** Stop working, because the form is no longer shown. */
   abandon() {
     this.#isAbandoned = true;
@@ -208,15 +213,20 @@ export class RuleForm {
   /** The rule's path. Without a name, it is called after the first thing that it sets. */
   #pathFor() {
     const { paths, t } = this.#kv;
-    const { agent, rules, words } = this.#options;
+    const { agent, words } = this.#options;
     if (this.path) return this.path;
     if (this.#sent?.name === this.#name) return this.#sent.path;
     const output = this.#checked?.meaning?.outputs[0];
     const name = this.#name || (output ? words.name(output) : t("Rule"));
     const first = `agent.rules.${agent}.${paths.escape(name.replace(/\s+/g, "_"))}`;
     let path = first;
-    for (let number = 2; !this.#name && rules.has(path); number++) path = `${first}_${number}`;
+    for (let number = 2; !this.#name && this.#isTaken(path); number++) path = `${first}_${number}`;
     return path;
+  }
+
+  /** Names that differ only in case would look alike in the list. @param {string} path */
+  #isTaken(path) {
+    return [...this.#options.rules.keys()].some((other) => other.toLowerCase() === path.toLowerCase());
   }
 
   /** The attributes that have fields beside the view. Null removes one. */
@@ -253,7 +263,8 @@ export class RuleForm {
   /** Check the rule, and throw what is wrong with it. */
   async #soundRule() {
     const { changes, t } = this.#kv;
-    const isTaken = !this.path && this.#options.rules.has(this.#pathFor()) && this.#pathFor() !== this.#sent?.path;
+    const wanted = this.#pathFor();
+    const isTaken = !this.path && wanted !== this.#sent?.path && this.#isTaken(wanted);
     if (isTaken) throw new changes.Refusal(t("There is a rule of this name already."));
     const checked = await this.#check();
     if (checked.problem || !checked.entry) return this.#refuse(checked);
@@ -315,6 +326,8 @@ export class RuleForm {
     this.#sent = null;
     if (!stored) throw error;
     stored.dots = (await api.read(stored.path)).dots;
+    if (!stored.dots.length)
+      throw new changes.Refusal(t("This rule has been deleted meanwhile. To bring it back, save again."));
     throw new changes.Refusal(t("Someone else has changed this rule meanwhile. To replace their version, save again."));
   }
 
@@ -400,7 +413,7 @@ export class RuleForm {
   #drawVerdict() {
     const { html, nothing } = this.#kv;
     const checked = this.#checked;
-    const doubt = !checked?.is_unfinished && !checked?.needs_place && !this.#saving.problem && checked?.problem;
+    const doubt = !this.#saving.problem && this.#complaint;
     return html`<div class="replay" role="status">
       ${checked?.meaning ? this.#verdicts.drawFindings(checked) : nothing}${doubt ? html`<div class="notice complaint">${this.#options.words.drawComplaint(doubt)}</div>` : nothing}${this.#replay ? this.#verdicts.drawReplay(this.#replay) : nothing}
     </div>`;
@@ -446,7 +459,7 @@ export class RuleForm {
       void this.#finish(() => this.#save());
     };
     const hasDraft = this.#isTouched || this.#name;
-    const problem = this.#saving.problem && !this.#checked?.is_unfinished && this.#checked?.problem;
+    const problem = this.#saving.problem && this.#complaint;
     return html`<form class="card rule-form" aria-label=${title} @submit=${submit}>
       <h2>${title}<span class="fill"></span>${this.#drawViews()}</h2>
       ${stored || Object.keys(this.#entry).length ? nothing : this.#drawRecipes()}

@@ -10,22 +10,32 @@ import { runInWords, speaker } from "../../rule_words.js";
 /** @typedef {{sentences: Phrase[], inputs: string[], outputs: string[], follower: Phrase | null}} Meaning */
 /** @typedef {{sentences: Phrase[], detail: Phrase}} Complaint `detail` is in English. */
 
+/** With this in place of its meaning, a rule can still be paused and edited. @type {Meaning} */
+const UNDESCRIBED = {
+  sentences: [{ say: "Its description could not be loaded." }],
+  inputs: [],
+  outputs: [],
+  follower: null,
+};
+
 /**
  * @param {import("../../web/static/kvnode.js").Kv} kv
  * @param {() => Device[]} devices
  */
 export function wordsFor({ api, changed, html, language, live, nothing, paths, t, values }, devices) {
-  /** @type {(call: string, asked: string, answered: string) => Answers<string, any>} */
-  const answersTo = (call, asked, answered) =>
-    new Answers(
-      async (questions) =>
-        (await api.load(`calls/rules.${call}`, { method: "POST", isReading: true, body: { [asked]: questions } }))[
-          answered
-        ],
-      changed,
-    );
-  const meanings = answersTo("describe", "paths", "rules");
-  const complaints = answersTo("complaints", "messages", "complaints");
+  /** @type {(call: string, body: object) => Promise<any>} */
+  const ask = (call, body) => api.load(`calls/rules.${call}`, { method: "POST", isReading: true, body });
+  /** @type {Answers<string, Meaning>} */
+  const meanings = new Answers(
+    (listed) =>
+      ask("describe", { paths: listed }).then(
+        (answer) => answer.rules,
+        () => listed.map(() => UNDESCRIBED),
+      ),
+    changed,
+  );
+  /** @type {Answers<string, Complaint>} */
+  const complaints = new Answers(async (messages) => (await ask("complaints", { messages })).complaints, changed);
 
   const called = (/** @type {string} */ path) => spokenNames(devices()).get(path);
   const speaking = speaker(called);

@@ -49,6 +49,20 @@ _SENTENCES: Final[Mapping[str, str]] = {
         "It stops regulating once {name} is switched by hand. Use the recipe “Thermostat”."
     ),
     "{name} is an action, which cannot be held*": "A safety rule cannot hold {name}, which is an action.",
+    "{name} is a reading of *": "{name} is a reading, which cannot be set.",
+    # A rule that is typed as text
+    "expected attributes such as *": "A rule has one attribute on each line, such as “when: …” and “do: …”.",
+    "the text has several documents*": "The text can hold only one rule. Remove the line “---”.",
+    "line {words}: found duplicate key {text} with *": "Line {words} has the attribute {text} a second time.",
+    "line {words}: *": "The text cannot be read at line {words}. Check its brackets, quotes and indents.",
+    "{text}: unknown key*": "A rule has no attribute {text}.",
+    "{text} is not a duration*": "{text} is not a length of time, such as “5 min”.",
+    "{text} is not a time of day*": "{text} is not a time of day, such as “07:30”.",
+    "{text} is not a time such as *": "{text} is not a date with a time.",
+    "there is no time zone {text}; *": "There is no time zone {text}. Use a name such as “Europe/Berlin”.",
+    "a rule cannot have both {text} and {other}: *": "A rule cannot have both {text} and {other}. Make two rules.",
+    "{text}: cannot convert *": "The units in {text} do not match.",
+    # Values that do not fit
     "{name}: expected at least {limit}, not {words}": "{name} takes at least {limit}, not {words}.",
     "{name}: expected at most {limit}, not {words}": "{name} takes at most {limit}, not {words}.",
     "{name}: expected one of {words}, not {text}": "{name} takes one of {words}, not {text}.",
@@ -71,7 +85,7 @@ _SENTENCES: Final[Mapping[str, str]] = {
 }
 """The sentence for each form of a message. A star stands for advice that needs a terminal or a file."""
 _ADVICE: Final = re.compile(r"(; (did you mean|it has|if people|paths with|to calculate) |, only ).*", re.DOTALL)
-_PLACE: Final = re.compile(r"(agent\.rules\.\S+: )?(\w+: (?!expected ))?")
+_PLACE: Final = re.compile(r"(agent\.rules\.\S+: )?(\w+: (?!expected |unknown key))?")
 _PATH: Final = re.compile(r"(?<![\w./])(agent\.rules\.|rules/)?[^\W\d]\w*(?:\.[\w-]+)+")
 
 
@@ -107,7 +121,7 @@ def _sentence(catalogue: Catalogue, message: str) -> Phrase | None:
 def _filling(catalogue: Catalogue, gap: str, text: str) -> Phrase:
     if gap == "rules":
         return joined((quoted(name_of_rule(name)) for name in text.split(" -> ")), " → ")
-    if gap == "text":
+    if gap in ("text", "other"):
         return quoted(text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text)
     if gap != "name":
         return text

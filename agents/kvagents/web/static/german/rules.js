@@ -455,4 +455,24 @@ export default {
     "das Haus tut dies regelmäßig {time} nach dem Auslöser der Regel",
   "the house regularly does this {time} after the last step of the rule":
     "das Haus tut dies regelmäßig {time} nach dem letzten Schritt der Regel",
+  "{name} is a reading, which cannot be set.": "{name} ist ein Messwert und lässt sich nicht setzen.",
+  "A rule has one attribute on each line, such as “when: …” and “do: …”.":
+    "Eine Regel hat in jeder Zeile ein Attribut, etwa „when: …“ und „do: …“.",
+  "The text can hold only one rule. Remove the line “---”.":
+    "Der Text kann nur eine Regel enthalten. Bitte die Zeile „---“ entfernen.",
+  "Line {words} has the attribute {text} a second time.": "In Zeile {words} steht das Attribut {text} zum zweiten Mal.",
+  "The text cannot be read at line {words}. Check its brackets, quotes and indents.":
+    "Der Text ist in Zeile {words} nicht lesbar. Bitte Klammern, Anführungszeichen und Einrückung prüfen.",
+  "A rule has no attribute {text}.": "Eine Regel hat kein Attribut {text}.",
+  "{text} is not a length of time, such as “5 min”.": "{text} ist keine Dauer wie etwa „5 min“.",
+  "{text} is not a time of day, such as “07:30”.": "{text} ist keine Uhrzeit wie etwa „07:30“.",
+  "{text} is not a date with a time.": "{text} ist kein Datum mit Uhrzeit.",
+  "There is no time zone {text}. Use a name such as “Europe/Berlin”.":
+    "Es gibt keine Zeitzone {text}. Bitte einen Namen wie „Europe/Berlin“ verwenden.",
+  "A rule cannot have both {text} and {other}. Make two rules.":
+    "Eine Regel kann nicht zugleich {text} und {other} haben. Bitte zwei Regeln anlegen.",
+  "The units in {text} do not match.": "Die Einheiten in {text} passen nicht zusammen.",
+  "This rule has been deleted meanwhile. To bring it back, save again.":
+    "Diese Regel wurde inzwischen gelöscht. Noch einmal speichern stellt sie wieder her.",
+  "Its description could not be loaded.": "Ihre Beschreibung konnte nicht geladen werden.",
 };
