@@ -14,6 +14,7 @@ _AMOUNT: Final = r"[.,]?\d(?:[\d.,'\u2019\s]*\d)?"
 _ACCOUNTING: Final = re.compile(rf"\( ?({_AMOUNT}) ?\)|({_AMOUNT}) ?[-\u2212]")
 _END: Final = "\0"
 """A line that is appended to the text. It ends up inside a cell if that cell's quote is never closed."""
+_END_IN_QUOTES: Final = f"\n{_END}"
 
 
 def header_candidates(lines: Iterable[str], most_lines: int = MAX_TITLE_LINES) -> Iterator[tuple[int, str, list[str]]]:
@@ -41,9 +42,11 @@ def rows(
     line = after + 1
     try:
         for raw in reader:
-            if raw and raw[-1].endswith(f"\n{_END}"):
+            if raw and raw[-1].endswith(_END_IN_QUOTES):
                 raise ValueError(f"line {line}: a quote is never closed")
-            cells = [cell.strip() if strip and not cell.startswith("'") else cell for cell in raw]
+            cells = raw
+            if strip and [*map(str.strip, raw)] != raw:
+                cells = [cell if cell.startswith("'") else cell.strip() for cell in raw]
             if any(cells) and cells != [_END]:
                 yield line, cells
             line = after + reader.line_num + 1

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
+import errno
+import math
 import secrets
 import shutil
 import sys
-from array import array
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import ExitStack, nullcontext
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cache
-from itertools import islice
-from operator import lt
 from pathlib import Path as FilePath
-from tempfile import NamedTemporaryFile
+from tempfile import NamedTemporaryFile, TemporaryFile
 from typing import Any, Final
 
 import asyncclick as click
@@ -32,6 +31,7 @@ from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import AMOUNT, DAY, micros
 from kvagents.series.catalogue import LONGEST_TEXT, recordable
 from kvagents.series.commands.common import call, inventories, local, patterns_of, shown
+from kvagents.series.commands.staging import BATCH, Point, Staged, Staging, do_units_clash
 from kvagents.series.formats import EPOCH, Hints, Row, iso
 from kvagents.series.formats.detect import read_file
 from kvagents.series.tables import NEVER
@@ -40,28 +40,12 @@ from kvnode.client import Change, Client
 from kvnode.core.path import ROOT, Path, PathError, Pattern
 from kvnode.data.text.plural import counted
 from kvnode.data.text.printable import printable
-from kvnode.model.units import conversion
 
 HISTORY: Final = "@.history"
-BUFFERED: Final = 200_000
-"""The number of rows that are grouped by path before sending."""
 PART: Final = 3_000
 """Rows per call. They fit in one event even with the longest texts."""
+PART_WITHOUT_TEXTS: Final = 20_000
 MOST_LISTED: Final = 100
-
-
-@dataclass(slots=True)
-class _Found:
-    """A summary of a file's rows for one path."""
-
-    first: int
-    last: int
-    unit: str | None = None
-    rows: int = 0
-    record: str | None = None
-    times: array[int] = field(default_factory=lambda: array("q"))
-    values: array[int] = field(default_factory=lambda: array("q"))
-    """A hash of each value."""
 
 
 @dataclass(slots=True)
@@ -124,34 +108,27 @@ def _warn_of_unmatched(only: Sequence[str], renames: Sequence[str], names: Colle
 async def import_(console: Console, *, file: str, since: datetime, until: datetime | None, **given: Any) -> None:
     """Check the whole file, then send it."""
     target = _mapping(given["only"], given["map"], given["to"])
-    start, end = micros(since), micros(until) if until else None
-    latest = micros(datetime.now().astimezone()) + DAY
+    skipped = _Skipped()
+    hints = Hints(
+        given["time_format"], given["decimal"], given["zone"], given["label"], skipped.add, given["time_column"]
+    )
+    selection = _Selection(target, micros(since), micros(until) if until else math.inf, given["record"], skipped.add)
     with ExitStack() as stack:
         history = await _history(console, given["only"], since) if file == HISTORY else None
-        source = _rereadable(file, stack)
-
-        names: set[str] = set()
-
-        def rows(skip: Callable[[str], None]) -> Iterator[Row]:
-            hints = Hints(
-                given["time_format"], given["decimal"], given["zone"], given["label"], skip, given["time_column"]
-            )
-            for row in read_file(source, hints, lambda name: bool(target(name))) if history is None else history:
-                names.add(row.name)
-                if (path := target(row.name)) and start <= row.time and (end is None or row.time < end):
-                    if problem := _problem(row, latest):
-                        skip(f"{path} at {iso(min(row.time, NEVER))}: {problem}")
-                    else:
-                        yield Row(path, row.time, row.value, row.unit, given["record"] or row.record)
-
-        skipped = _Skipped()
-        with usage_errors(str(file)):
-            found = _survey(console, rows(skipped.add))
+        with _explaining_a_full_disk(), usage_errors(str(file)), console.progress() as progress, ExitStack() as files:
+            staging = Staging(files.enter_context(TemporaryFile()))
+            found = staging.paths
+            rows = read_file(_rereadable(file, files), hints, target) if history is None else history
+            for batch in selection.batches(rows):
+                staging.add(batch)
+                total = sum(staged.rows for staged in found.values())
+                progress.show(f"checking: {total} rows", total)
             if not found:
                 raise ValueError(next(reversed(skipped.reasons), "found nothing to import"))
-            ties = _ties(found, are_allowed=given["keep_ties"])
+            ties = {path: _ties(staging, path, are_allowed=given["keep_ties"]) for path in found}
+            stack.push(files.pop_all())
         skipped.show()
-        _warn_of_unmatched(given["only"], given["map"], names)
+        _warn_of_unmatched(given["only"], given["map"], selection.names)
         if given["dry_run"]:
             console.show(
                 ("PATH", "UNIT", "ROWS", "FIRST", "LAST"), [_surveyed(*item) for item in sorted(found.items())]
@@ -159,8 +136,7 @@ async def import_(console: Console, *, file: str, since: datetime, until: dateti
             return
         async with console.session() as session:
             agents = await _importers(session.client, found, given["agent"])
-            total = sum(one.rows for one in found.values())
-            new = await _send(console, session.client, agents, _untied(rows(lambda _: None), ties), total)
+            new = await _send(console, session.client, agents, _parts(staging, ties), total)
     hours = f" and {counted(new['hours'], 'hour')} of statistics" if new["hours"] else ""
     known = f"; {new['known']} were already there" if new["known"] else ""
     left = f"; skipped {skipped.count}" if skipped.count else ""
@@ -168,42 +144,62 @@ async def import_(console: Console, *, file: str, since: datetime, until: dateti
     console.answer({**new, "paths": len(found), "skipped": skipped.count}, text)
 
 
-def _problem(row: Row, latest: int) -> str | None:
-    if row.time > latest:
-        return "it is in the future"
-    if row.value is not None and not isinstance(row.value, Span) and recordable(row.value) is None:
-        return f"{quoted(row.value)} is not a number, boolean or text of up to {LONGEST_TEXT} characters"
-    return None
+@dataclass(slots=True)
+class _Selection:
+    """Chooses the rows that are wanted and can be recorded."""
+
+    target: Callable[[str], str | None]
+    start: int
+    end: float
+    record: str | None
+    skip: Callable[[str], None]
+    names: set[str] = field(default_factory=set)
+    """The names that have been read."""
+
+    def batches(self, rows: Iterable[Row]) -> Iterator[dict[str, list[Point]]]:
+        """Yield the points by path, a batch at a time."""
+        latest = micros(datetime.now().astimezone()) + DAY
+        batch: dict[str, list[Point]] = defaultdict(list)
+        for count, (name, time, given, unit, record) in enumerate(rows, 1):
+            self.names.add(name)
+            if (path := self.target(name)) and self.start <= time < self.end:
+                value = given if type(given) is Span else recordable(given)
+                if time > latest:
+                    self.skip(f"{path} at {iso(min(time, NEVER))}: it is in the future")
+                elif value is None and given is not None:
+                    expected = f"a number, boolean or text of up to {LONGEST_TEXT} characters"
+                    self.skip(f"{path} at {iso(time)}: {quoted(given)} is not {expected}")
+                else:
+                    batch[path].append((time, value, unit, self.record or record))
+            if count % BATCH == 0:
+                yield batch
+                batch = defaultdict(list)
+        yield batch
 
 
-def _ties(found: dict[str, _Found], *, are_allowed: bool) -> set[tuple[str, int]]:
-    """Find the paths and times that have several different values."""
-    ties = set()
-    for path, one in found.items():
-        if all(map(lt, one.times, islice(one.times, 1, None))):
-            continue
-        values: dict[int, int] = {}
-        for time, value in zip(one.times, one.values, strict=True):
-            if values.setdefault(time, value) != value:
-                if not are_allowed:
-                    advice = "tell the rows apart with --label COLUMN or --zone, or use --keep-ties"
-                    raise ValueError(f"{path} has different values for the same time, {local(time)}; {advice}")
-                ties.add((path, time))
-    return ties
+def _ties(staging: Staging, path: str, *, are_allowed: bool) -> set[int]:
+    """Find the times at which a path has several different values. Raises ValueError unless they are allowed."""
+    ties = staging.ties(path)
+    if not are_allowed and (time := next(ties, None)) is not None:
+        advice = "tell the rows apart with --label COLUMN or --zone, or use --keep-ties"
+        raise ValueError(f"{path} has different values for the same time, {local(time)}; {advice}")
+    return set(ties)
 
 
-def _untied(rows: Iterable[Row], ties: set[tuple[str, int]]) -> Iterator[Row]:
-    """Put the rows that share a time a microsecond apart."""
-    counts = dict.fromkeys(ties, 0)
-    for row in rows:
-        count = counts.get(row[:2])
-        if count is not None:
-            counts[row[:2]] += 1
-        yield row._replace(time=row.time + count) if count else row
+@contextmanager
+def _explaining_a_full_disk() -> Iterator[None]:
+    """Explain a lack of room for temporary files. Closing them can fail too, so do that within the block."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
+            raise
+        advice = "set TMPDIR to a folder with more room"
+        raise click.ClickException(f"cannot write a temporary file: {error.strerror}; {advice}") from None
 
 
 def _rereadable(file: str, stack: ExitStack) -> FilePath:
-    """Return a file that can be read twice. A pipe is copied to a temporary file."""
+    """Return a file that can be read more than once. A pipe is copied to a temporary file."""
     if file != "-" and not FilePath(file).is_fifo():
         return FilePath(file)
     copy = stack.enter_context(NamedTemporaryFile())  # noqa: SIM115  # the stack closes it
@@ -226,39 +222,17 @@ async def _history(console: Console, patterns: Sequence[str], since: datetime) -
     return rows
 
 
-def _survey(console: Console, rows: Iterable[Row]) -> dict[str, _Found]:
-    found: dict[str, _Found] = {}
-    with console.progress() as progress:
-        for count, (path, time, value, unit, record) in enumerate(rows):
-            one = found.get(path) or found.setdefault(path, _Found(time, time, record=record))
-            one.first, one.last = min(one.first, time), max(one.last, time)
-            one.unit = one.unit or unit
-            one.rows += 1
-            if not isinstance(value, Span):
-                one.times.append(time)
-                one.values.append(hash(str(float(value) if type(value) is int else value)))
-            if _clash(unit, one.unit):
-                raise ValueError(f"{path} changes from {one.unit} to {unit} at {iso(time)}; use --since or --only")
-            if count % 10_000 == 0:
-                progress.show(f"checking: {count} rows", count)
-    return found
-
-
-def _clash(unit: str | None, other: str | None) -> bool:
-    return bool(unit and other and unit != other and not conversion(unit, other))
-
-
-def _surveyed(path: str, one: _Found) -> tuple[Sequence[str], Any]:
+def _surveyed(path: str, one: Staged) -> tuple[Sequence[str], Any]:
     row = {"path": path, "unit": one.unit, "rows": one.rows, "first": iso(one.first), "last": iso(one.last)}
     return (path, one.unit or "", str(one.rows), local(one.first), local(one.last)), row
 
 
-async def _importers(kv: Client, found: dict[str, _Found], name: str | None) -> list[str]:
+async def _importers(kv: Client, found: dict[str, Staged], name: str | None) -> list[str]:
     agents = await inventories(kv, [Pattern.exact(Path.parse(path)).text for path in found], name)
     if len(names := {agent.split("/")[1] for agent in agents}) > 1:
         raise click.UsageError(f"several agents are recording; choose one with --agent: {', '.join(sorted(names))}")
     for row in next(iter(agents.values())):
-        if _clash(unit := found[row["path"]].unit, row["unit"]):
+        if do_units_clash(unit := found[row["path"]].unit, row["unit"]):
             raise click.UsageError(f"{row['path']} is recorded in {row['unit']}, but the file has {unit}")
         if (found[row["path"]].record == AMOUNT) != (row["record"] == AMOUNT):
             has = "amounts per period" if row["record"] != AMOUNT else "readings"
@@ -267,34 +241,35 @@ async def _importers(kv: Client, found: dict[str, _Found], name: str | None) -> 
     return list(agents)
 
 
-async def _send(console: Console, kv: Client, agents: Sequence[str], rows: Iterator[Row], total: int) -> Counter[str]:
+async def _send(
+    console: Console, kv: Client, agents: Sequence[str], parts: Iterable[tuple[str, list[Point]]], total: int
+) -> Counter[str]:
     new: Counter[str] = Counter()
     with halfway(), console.progress(total) as progress:
-        for part in _parts(rows):
-            points = [row for row in part if not isinstance(row.value, Span)]
+        for path, part in parts:
+            _, _, unit, record = part[0]
+            points = [point for point in part if type(point[1]) is not Span]
             arguments = {
-                "path": part[0].name,
-                "unit": part[0].unit,
-                "record": part[0].record,
-                "times": [row.time for row in points],
-                "values": [recordable(row.value) for row in points],
-                "hours": wire.from_spans([row.value for row in part if isinstance(row.value, Span)]),
+                "path": path,
+                "unit": unit,
+                "record": record,
+                "times": [point[0] for point in points],
+                "values": [point[1] for point in points],
+                "hours": wire.from_spans([point[1] for point in part if type(point[1]) is Span]),
             }
             with portion("importing", len(part), "row"):
                 added, hours = max([(await call(kv, agent, "insert", arguments))[0] for agent in agents])
             new.update(points=added, hours=hours, known=len(part) - added - hours)
-            progress.show(f"importing {part[0].name}", new.total())
+            progress.show(f"importing {path}", new.total())
     return new
 
 
-def _parts(rows: Iterator[Row]) -> Iterator[list[Row]]:
-    while buffered := list(islice(rows, BUFFERED)):
-        groups: dict[tuple[str, str | None], list[Row]] = {}
-        for row in buffered:
-            groups.setdefault((row.name, row.unit), []).append(row)
-        for group in groups.values():
-            group.sort(key=lambda row: row.time)
-            yield from (group[at : at + PART] for at in range(0, len(group), PART))
+def _parts(staging: Staging, ties: Mapping[str, set[int]]) -> Iterator[tuple[str, list[Point]]]:
+    """Yield the path and the points for each call."""
+    for path in staging.paths:
+        for group in staging.groups(path, ties[path]):
+            size = PART if str in {type(point[1]) for point in group} else PART_WITHOUT_TEXTS
+            yield from ((path, group[at : at + size]) for at in range(0, len(group), size))
 
 
 async def delete(

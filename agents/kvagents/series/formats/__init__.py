@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
+from functools import cache, lru_cache
 from typing import Any, Final, NamedTuple
+
+from kvagents.framework.past.track import HOUR, SECOND
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 MICROSECOND: Final = timedelta(microseconds=1)
+
+
+class BadFile(ValueError):
+    """A fault of the whole file, even if it shows while one record is read."""
 
 
 class Row(NamedTuple):
@@ -36,16 +42,14 @@ class Hints:
     time_columns: tuple[str, ...] = ()
     """The title of the column with the time, or those of the date and the time of day."""
 
-    @contextmanager
-    def record(self, line: int, column: str | None = None) -> Iterator[None]:
-        """Read one record in the block, or its cell in `column`. The block skips it by raising ValueError."""
-        try:
-            yield
-        except ValueError as error:
-            if self.skip is None:
-                raise ValueError(f"line {line}: {error}") from None
-            place = f"line {line}" if column is None else f"the cell {column!r} in line {line}"
-            self.skip(f"{place}: {error}")
+    def reject(self, error: ValueError, line: int, column: str | None = None) -> None:
+        """Skip a record that could not be read, or its cell in `column`. Raises ValueError if that is not possible."""
+        if isinstance(error, BadFile):
+            raise error
+        if self.skip is None:
+            raise ValueError(f"line {line}: {error}") from None
+        place = f"line {line}" if column is None else f"the cell {column!r} in line {line}"
+        self.skip(f"{place}: {error}")
 
 
 def from_epoch(number: float) -> int:
@@ -59,5 +63,24 @@ def from_epoch(number: float) -> int:
 
 def iso(time: int) -> str:
     """Format a time in microseconds as RFC 3339, without loss."""
-    text = (EPOCH + time * MICROSECOND).isoformat(timespec="microseconds" if time % 1_000 else "milliseconds")
-    return text.replace("+00:00", "Z")
+    return isos([time])[0]
+
+
+def isos(times: Iterable[int]) -> list[str]:
+    """Format many times like :func:`iso`. Their parts repeat, and are remembered."""
+    return [f"{_hour(time // HOUR)}{_clock(time % HOUR // SECOND)}{_fraction(time % SECOND)}" for time in times]
+
+
+@lru_cache(256)
+def _hour(hours: int) -> str:
+    return (EPOCH + timedelta(hours=hours)).replace(tzinfo=None).isoformat(timespec="hours")
+
+
+@cache
+def _clock(seconds: int) -> str:
+    return f":{seconds // 60:02}:{seconds % 60:02}"
+
+
+@lru_cache(2_048)
+def _fraction(micros: int) -> str:
+    return f".{micros:06}Z" if micros % 1_000 else f".{micros // 1_000:03}Z"

@@ -22,6 +22,7 @@ _NUMBERS: Final = {
     mark: re.compile(rf"[-+]?(?=.?\d)(\d*|[1-9]\d{{0,2}}([{group}\s'\u2019]\d{{3}})+)([{mark}]\d*)?([eE][-+]?\d+)?")
     for mark, group in (".,", ",.")
 }
+_PLAIN_NUMBERS: Final = {mark: re.compile(rf"-?[0-9]+([{mark}][0-9]+)?") for mark in ".,"}
 _LIKE_A_NUMBER: Final = re.compile(r"[-+\u2212($€£.,\s]*\d")
 UNIT: Final = (
     r"[kMGmµμh]?(?:Wh|W|VAh|VA|[vV][aA][rR]h?|V|Ah|A|Hz|Pa|bar|J|g|m|[lL]|s|B)|kwh|°[CF]?|K|%H?|m[³3](?:/h)?|pp[mb]|lu?x|dBm?"
@@ -30,6 +31,9 @@ UNIT: Final = (
 """The units that are recognized next to a number, or at the end of a title."""
 _WITH_UNIT: Final = re.compile(rf"(.*\d[-)]?)\s*({UNIT}|Mil|Bil)")
 _YEAR_LAST: Final = re.compile(r"(\d\d?)[-/](\d\d?)[-/](?:\d{4}|\d\d)(?!\d)")
+_ISO: Final = re.compile(
+    r"[12]\d{3}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[-+]\d\d:\d\d)?", re.ASCII
+)
 _COMPACT: Final = re.compile(r"(20\d\d)([01]\d)([0-3]\d)([0-2]\d)([0-5]\d)([0-5]\d)?")
 
 
@@ -58,6 +62,8 @@ def split_unit(cell: str) -> tuple[str, str | None]:
 
 def read_value(cell: str, decimal: str = ".") -> Any:
     """Parse a cell as a number, boolean, text, or None for a gap. A leading apostrophe marks text."""
+    if plain := _PLAIN_NUMBERS[decimal].fullmatch(cell):  # only a shortcut
+        return float(cell.replace(",", ".")) if plain[1] else int(cell)
     if cell.startswith("'"):
         return cell[1:]
     if cell.lower() in _WORDS:
@@ -84,14 +90,25 @@ def read_time(cell: str, form: str | None = None, after: int = 0) -> int:
     return found if found > after else (time.replace(fold=1).astimezone() - EPOCH) // MICROSECOND
 
 
+def iso_datetime(cell: str) -> datetime | None:
+    """Parse a time as most programs write it, or return None. This is a shortcut for :func:`read_datetime`."""
+    try:
+        return datetime.fromisoformat(cell) if _ISO.fullmatch(cell) else None
+    except ValueError:
+        return None
+
+
 def read_datetime(cell: str, form: str | None = None, is_day_first: bool | None = None) -> datetime:
     """Parse a time, which has a zone only if the cell says so. Raises ValueError."""
+    if not form and (time := iso_datetime(cell)):
+        return time
+    is_number = not form and cell[:5].isdecimal()
     try:
-        if not form and (compact := _COMPACT.fullmatch(cell)):
+        if is_number and (compact := _COMPACT.fullmatch(cell)):
             cell = "{}-{}-{} {}:{}:{}".format(*compact.groups("00"))
-        elif not form and re.fullmatch(r"\d{9,}([.,]\d+)?", cell):
+        elif is_number and re.fullmatch(r"\d{9,}([.,]\d+)?", cell):
             return EPOCH + from_epoch(int(cell) if cell.isdecimal() else float(cell.replace(",", "."))) * MICROSECOND
-        elif not form and re.fullmatch(r"[345]\d{4}([.,]\d+)?", cell):  # a spreadsheet's count of days
+        elif is_number and re.fullmatch(r"[345]\d{4}([.,]\d+)?", cell):  # a spreadsheet's count of days
             return datetime(1899, 12, 30) + timedelta(seconds=round(float(cell.replace(",", ".")) * 86_400))  # noqa: DTZ001  # local time
         time = datetime.strptime(cell, form) if form else parse_time(cell, is_day_first)  # noqa: DTZ007  # local time
         if 1 < time.year < 9999:

@@ -8,7 +8,7 @@ import re
 import zlib
 from collections.abc import Callable, Iterator
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path as FilePath
 from typing import Final
 
@@ -20,7 +20,7 @@ _BLOCK_LINES: Final = 100
 _RAW: Final = "surrogateescape"
 
 
-def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], bool] = lambda _: True) -> Iterator[Row]:
+def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], object] = lambda _: True) -> Iterator[Row]:
     """Yield the rows whose names are wanted. Text files may be gzipped. Raises ValueError."""
     try:
         with file.open("rb") as raw:
@@ -30,9 +30,9 @@ def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], bool] = lamb
         elif start.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
             raise ValueError("this is a spreadsheet or an archive; save it as CSV")
         else:
-            yield from (row for row in _read_text(file, start.startswith(b"\x1f\x8b"), hints) if wanted(row.name))
-    except UnicodeDecodeError as error:
-        raise NotText(f"not {error.encoding.upper()} text; save it as UTF-8") from None
+            for row in _read_text(file, start.startswith(b"\x1f\x8b"), hints):
+                if wanted(row.name):
+                    yield row
     except (OSError, EOFError, zlib.error) as error:
         raise ValueError(getattr(error, "strerror", None) or str(error)) from None
 
@@ -44,14 +44,20 @@ def _read_text(file: FilePath, is_compressed: bool, hints: Hints) -> Iterator[Ro
     with binary() as raw:
         encoding = encoding_of(raw.read(START_BYTES))
 
-    def lines() -> Iterator[str]:
+    def blocks() -> Iterator[io.StringIO]:
         """Decode a few lines at a time, since a history may be larger than the memory."""
         with io.TextIOWrapper(binary(), encoding, _RAW, newline="") as text:
             undecoded = iter(partial(text.readline, LONGEST_LINE + 1), "")
-            while block := list(islice(undecoded, _BLOCK_LINES)):
-                if max(map(len, block)) > LONGEST_LINE:
-                    raise ValueError(f"a line is longer than {LONGEST_LINE} characters")
-                yield from io.StringIO(decode_export("".join(block).encode(errors=_RAW)).text, newline="")
+            try:
+                while block := list(islice(undecoded, _BLOCK_LINES)):
+                    if max(map(len, block)) > LONGEST_LINE:
+                        raise ValueError(f"a line is longer than {LONGEST_LINE} characters")
+                    yield io.StringIO(decode_export("".join(block).encode(errors=_RAW)).text, newline="")
+            except UnicodeDecodeError as error:
+                raise NotText(f"not {error.encoding.upper()} text; save it as UTF-8") from None
+
+    def lines() -> Iterator[str]:
+        return chain.from_iterable(blocks())
 
     first = next((line for line in map(str.strip, lines()) if line and not line.startswith(("#", '"#', "CREATE "))), "")
     if re.match(r'\{|\[\s*([{"]|$)', first):

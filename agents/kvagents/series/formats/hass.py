@@ -27,7 +27,7 @@ _STATISTICS: Final = """SELECT start_ts, min, mean, max, state, sum FROM statist
     WHERE metadata_id = ? AND start_ts > 0 ORDER BY start_ts"""
 
 
-def read(file: FilePath, wanted: Callable[[str], bool]) -> Iterator[Row]:
+def read(file: FilePath, wanted: Callable[[str], object]) -> Iterator[Row]:
     """Yield the rows of the wanted entities. The database is opened read-only."""
     try:
         with closing(sqlite3.connect(f"{file.resolve().as_uri()}?mode=ro", uri=True)) as db:

@@ -68,9 +68,13 @@ class Header:
 
     def records(self, lines: Iterable[str]) -> Iterator[tuple[int, list[str]]]:
         """Yield the line number and the cells of each row, given all lines of the file."""
-        for line, cells in csv_text.rows(lines, self.delimiter, self.line):
-            if cells != self.cells and not cells[0].startswith("#"):
-                yield line, cells + [""] * (len(self.cells) - len(cells))
+        titles = self.cells
+        for row in csv_text.rows(lines, self.delimiter, self.line):
+            cells = row[1]
+            if cells != titles and not cells[0].startswith("#"):
+                if len(cells) < len(titles):
+                    cells += [""] * (len(titles) - len(cells))
+                yield row
 
 
 def find_header(lines: Iterable[str], hints: Hints) -> Header:

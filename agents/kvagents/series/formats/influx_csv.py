@@ -30,11 +30,13 @@ def read(lines: Iterable[str], hints: Hints, delimiter: str) -> Iterator[Row]:
         elif "_time" in cells:
             header = cells
         else:
-            with hints.record(line):
+            try:
                 if any(cells[len(header) :]) or len(cells) <= header.index("_time"):
                     raise ValueError("its cells do not match the header")
                 row, kinds = dict(zip(header, cells, strict=False)), dict(zip(header, types, strict=False))
                 yield from list(_points(row, kinds, hints))
+            except ValueError as error:
+                hints.reject(error, line)
 
 
 def _points(row: Mapping[str, str], types: Mapping[str, str], hints: Hints) -> Iterator[Row]:

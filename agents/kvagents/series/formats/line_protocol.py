@@ -41,12 +41,14 @@ def read(lines: Iterable[str], hints: Hints | None = None) -> Iterator[Row]:
     for number, text in enumerate(map(str.strip, lines), 1):
         if not text or text.startswith(("#", "CREATE DATABASE ")):
             continue
-        with hints.record(number):
+        try:
             found = LINE.fullmatch(text)
             if found is None or not found[4]:
                 raise ValueError("expected MEASUREMENT[,TAG=VALUE] FIELD=VALUE TIMESTAMP")
             for field, value in _FIELD.findall(found[3]):
                 yield Row(_name(found[1], found[2], field), from_epoch(int(found[4])), _value(value))
+        except ValueError as error:
+            hints.reject(error, number)
 
 
 @lru_cache(16_384)

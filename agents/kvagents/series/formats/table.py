@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import nullcontext, suppress
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
+from functools import lru_cache
+from itertools import chain, islice
 from typing import Any, Final
 
 from kvagents.framework import shown
 from kvagents.framework.past.track import AMOUNT
 from kvagents.series.formats import Hints, Row
-from kvagents.series.formats.cells import day_orders, decimal_mark, read_datetime, read_value, split_unit
+from kvagents.series.formats.cells import iso_datetime, read_datetime, read_value, split_unit
+from kvagents.series.formats.habits import Habits, Lines
 from kvagents.series.formats.header import Header, find_header
 from kvagents.series.formats.timeline import Timeline
 from kvagents.series.formats.titles import Title, holds_amounts, read_title, usual_spelling
@@ -23,59 +25,93 @@ _FACTORS: Final = {"K": 1e3, "Mil": 1e6, "Bil": 1e9}
 """Grafana's abbreviations for large numbers."""
 _SERIAL_NUMBER: Final = re.compile(r"0\d{5,}|\d{12,}|(?=(?:\D*\d){6})\d*[ -]?[A-Z][A-Z\d -]*\d{4}")
 """Digits that no reading has: with a leading zero, very many, or mixed with capitals, as in 1ESY1160123456."""
-
-Lines = Callable[[], Iterable[str]]
-"""Reads the file from its beginning."""
-
-
-@dataclass(slots=True)
-class _Habits:
-    """The conventions of a file, which show only in all of its rows together."""
-
-    is_day_first: bool | None = None
-    is_backwards: bool = False
-    labels: list[int] = field(default_factory=list)
-    """The columns that tell series apart."""
-    bare: set[int] = field(default_factory=set)
-    """The columns that have numbers without a unit."""
+_REMEMBERED: Final = 8_192
+"""Most cells repeat an earlier one, so the meanings of this many are kept."""
 
 
 def read_csv(lines: Lines, hints: Hints) -> Iterator[Row]:
     """Parse a table. An empty value is a gap in the long form, and is skipped in the wide form."""
     header = find_header(lines(), hints)
     _skip_serial_numbers(header, lines, hints)
-    columns = header.columns
-    rows = (cells for _, cells in header.records(lines()) if not any(cells[len(header.cells) :]))
-    values = (split_unit(cells[at])[0] for cells in rows for at in columns)
-    decimal = hints.decimal or decimal_mark(values, None if header.delimiter == ";" else ".")
-    habits = _habits(header.records(lines()), header, hints)
-    zone = hints.zone or header.zone
-    timelines: dict[object, Timeline] = defaultdict(lambda: Timeline(zone, habits.is_backwards))
-    paths = header.having("path")
-    unit_columns = _unit_columns(header, habits)
-    has_end = bool(set(header.having("end")) - set(header.times))
-    for count, (number, cells) in enumerate(header.records(lines())):
-        if count == 0 and _take_units(header, cells):
-            continue
-        with hints.record(number):
-            if any(cells[len(header.cells) :]):
-                raise ValueError("it has more cells than the header; is a decimal comma not quoted?")
-            when, is_period = header.when(cells)
-            if not any(map(str.isdecimal, when)):
-                raise ValueError(f"{shown(next(filter(None, cells)))} begins a row without a time, such as a total")
-            path = cells[paths[0]].removeprefix("'") if paths else ""
-            labels = tuple(filter(None, (cells[at] for at in habits.labels)))
-            time = timelines[path, labels].place(read_datetime(when, hints.time_format, habits.is_day_first))
-            for at in (at for at in columns if cells[at] or path):
-                column = header.cells[at] if len(columns) > 1 else None  # a bad cell spares the others
-                with hints.record(number, column) if hints.skip else nullcontext():
-                    title = header.titles[at]
-                    value, unit = _quantity(cells[at], decimal, at in habits.bare)
-                    if at in unit_columns:
-                        unit = unit or cells[unit_columns[at]].removeprefix("'")
-                    unit = usual_spelling(unit) if unit else title.unit
-                    is_amount = holds_amounts(title.name, unit, has_end or is_period)
-                    yield Row(_name(path, labels, title), time, value, unit, AMOUNT if is_amount else None)
+    records = header.records(lines())
+    first = [record for record in islice(records, 1) if not _take_units(header, record[1])]
+    return _Table(header, Habits(header, lines, hints), hints).rows(chain(first, records))
+
+
+class _Table:
+    """Turns the records below a header into rows."""
+
+    def __init__(self, header: Header, habits: Habits, hints: Hints) -> None:
+        self._header: Final = header
+        self._habits: Final = habits
+        self._hints: Final = hints
+        self._has_end: Final = bool(set(header.having("end")) - set(header.times))
+        self._may_be_iso: Final = len(header.times) == 1 and not hints.time_format
+
+    def rows(self, records: Iterable[tuple[int, list[str]]]) -> Iterator[Row]:
+        header, hints = self._header, self._hints
+        path_column = next(iter(header.having("path")), None)
+        label_columns = self._habits.labels
+        unit_columns = _unit_columns(header, self._habits)
+        columns = [(at, unit_columns.get(at)) for at in header.columns]
+        timelines: dict[object, Timeline] = defaultdict(self._timeline)
+        quantity = lru_cache(_REMEMBERED)(self._quantity)
+        meaning = lru_cache(_REMEMBERED)(self._meaning)
+        for number, cells in records:
+            path = "" if path_column is None else cells[path_column].removeprefix("'")
+            labels = tuple(cells[at] for at in label_columns if cells[at]) if label_columns else ()
+            try:
+                written_time, is_period = self._time_of(cells)
+                time = timelines[path, labels].place(written_time)
+            except ValueError as error:
+                hints.reject(error, number)
+                continue
+            for at, unit_column in columns:
+                if not (cells[at] or path):
+                    continue
+                try:
+                    value, unit = quantity(cells[at], at)
+                    if not unit and unit_column is not None:
+                        unit = cells[unit_column]
+                    name, unit, record = meaning(path, labels, at, unit, is_period)
+                except ValueError as error:  # a bad cell spares the others
+                    hints.reject(error, number, header.cells[at] if len(columns) > 1 else None)
+                else:
+                    yield Row(name, time, value, unit, record)
+
+    def _timeline(self) -> Timeline:
+        return Timeline(self._hints.zone or self._header.zone, lambda: self._habits.is_backwards)
+
+    def _time_of(self, cells: Sequence[str]) -> tuple[datetime, bool]:
+        """Return the time of a record, and whether it starts a period. Raises ValueError."""
+        header = self._header
+        if len(cells) > len(header.cells) and any(cells[len(header.cells) :]):
+            raise ValueError("it has more cells than the header; is a decimal comma not quoted?")
+        if self._may_be_iso and (time := iso_datetime(cells[header.times[0]])):
+            return time, False
+        when, is_period = header.when(cells)
+        if not any(map(str.isdecimal, when)):
+            raise ValueError(f"{shown(next(filter(None, cells)))} begins a row without a time, such as a total")
+        return read_datetime(when, self._hints.time_format, self._habits.order_of(when)), is_period
+
+    def _quantity(self, cell: str, column: int) -> tuple[Any, str | None]:
+        """Return the value of a cell, and the unit that it names. Raises ValueError."""
+        number, unit = split_unit(cell)
+        needs_no_mark = not number or number.isalpha() or number.removeprefix("-").isdecimal()
+        value = read_value(number, "." if needs_no_mark else self._habits.decimal)
+        if unit in _FACTORS and (unit != "K" or column in self._habits.bare):
+            return value * _FACTORS[unit], None
+        return value, unit
+
+    def _meaning(
+        self, path: str, labels: tuple[str, ...], column: int, unit: str | None, is_period: bool
+    ) -> tuple[str, str | None, str | None]:
+        """Return the name, unit and record type of a value, given what its record says. Raises ValueError."""
+        title = self._header.titles[column]
+        unit = unit and unit.removeprefix("'")
+        unit = usual_spelling(unit) if unit else title.unit
+        is_amount = holds_amounts(title.name, unit, self._has_end or is_period)
+        return _name(path, labels, title), unit, AMOUNT if is_amount else None
 
 
 def _skip_serial_numbers(header: Header, lines: Lines, hints: Hints) -> None:
@@ -96,7 +132,7 @@ def _skip_serial_numbers(header: Header, lines: Lines, hints: Hints) -> None:
             hints.skip(f"the column {shown(header.cells[at])}: a serial number; if not, add a unit to its title")
 
 
-def _unit_columns(header: Header, habits: _Habits) -> dict[int, int]:
+def _unit_columns(header: Header, habits: Habits) -> dict[int, int]:
     """Return the column that has the unit of each column of values. It follows its numbers, or else precedes them."""
     units = header.having("unit")
     columns = header.columns
@@ -115,14 +151,6 @@ def _name(path: str, labels: tuple[str, ...], title: Title) -> str:
     return f"{path}.{Path(labels)}" if path else str(Path((*labels, *filter(None, [name]))))
 
 
-def _quantity(cell: str, decimal: str, has_bare_numbers: bool) -> tuple[Any, str | None]:
-    number, unit = split_unit(cell)
-    value = read_value(number, decimal)
-    if unit in _FACTORS and (unit != "K" or has_bare_numbers):
-        return value * _FACTORS[unit], None
-    return value, unit
-
-
 def _take_units(header: Header, cells: Sequence[str]) -> bool:
     """If this row has the units of the columns, add them to the header."""
     units = {at: cells[at].strip("[]()") for at in header.columns if cells[at]}
@@ -134,51 +162,30 @@ def _take_units(header: Header, cells: Sequence[str]) -> bool:
     return True
 
 
-def _habits(records: Iterable[tuple[int, list[str]]], header: Header, hints: Hints) -> _Habits:
-    habits, orders, doubt = _Habits(), Counter[bool](), None
-    labels: dict[int, set[str]] = {at: set() for at in header.having("label")}
-    columns = header.columns
-    first = last = ""
-    for number, cells in records:
-        when = header.when(cells)[0]
-        if not when[:1].isdecimal() and not when[-1:].isdecimal():
-            continue
-        first, last = first or when, when
-        if (possible := day_orders(when)) and len(possible) == 1:
-            orders.update(possible)
-        elif possible and when.split()[0][:2] != when.split()[0][3:5]:
-            doubt = doubt or f"line {number}: cannot read the time {shown(when)}: is the day first, or the month?"
-        habits.bare.update(at for at in columns if cells[at].rstrip("-)")[-1:].isdecimal())
-        for at, seen in labels.items():
-            if len(seen) < 2:
-                seen.add(cells[at])
-    if not hints.time_format and (len(orders) == 2 or (doubt and not orders)):
-        reason = doubt if not orders else "some dates begin with the day, and others with the month."
-        raise ValueError(f"{reason} Give e.g. --time-format '%d/%m/%Y %H:%M'")
-    habits.is_day_first = next(iter(orders), True)
-    habits.labels = [at for at, seen in labels.items() if len(seen) > 1 or header.cells[at] in hints.labels]
-    with suppress(ValueError, TypeError):
-        start, end = (read_datetime(text, hints.time_format, habits.is_day_first) for text in (first, last))
-        habits.is_backwards = end < start
-    return habits
-
-
 def read_jsonl(lines: Iterable[str], hints: Hints) -> Iterator[Row]:
     """Parse one object per line, with time, path, value and an optional unit."""
     timelines: dict[str, Timeline] = {}
     for number, line in enumerate(lines, 1):
         if not line.strip():
             continue
-        with hints.record(number):
-            try:
-                fields = {read_title(key): value for key, value in json.loads(line).items()}
-                given = {title.role: value for title, value in fields.items()}
-                when, value, unit = str(given.get("time") or given["date"]), given["value"], given.get("unit")
-            except (ValueError, AttributeError, KeyError, RecursionError):
-                raise ValueError("expected one JSON object per line, with time, path and value") from None
-            path = str(given.get("path") or "")
-            if path not in timelines:
-                zones = {title.role: title.zone for title in fields}
-                timelines[path] = Timeline(hints.zone or zones.get("time") or zones.get("date"))
-            time = timelines[path].place(read_datetime(when, hints.time_format))
-            yield Row(path, time, value, str(unit) if unit else None)
+        try:
+            row = _json_row(line, timelines, hints)
+        except ValueError as error:
+            hints.reject(error, number)
+        else:
+            yield row
+
+
+def _json_row(line: str, timelines: dict[str, Timeline], hints: Hints) -> Row:
+    try:
+        fields = json.loads(line)
+        given = {read_title(key).role: value for key, value in fields.items()}
+        when, value, unit = str(given.get("time") or given["date"]), given["value"], given.get("unit")
+    except (ValueError, AttributeError, KeyError, RecursionError):
+        raise ValueError("expected one JSON object per line, with time, path and value") from None
+    path = str(given.get("path") or "")
+    if path not in timelines:
+        zones = {title.role: title.zone for title in map(read_title, fields)}
+        timelines[path] = Timeline(hints.zone or zones.get("time") or zones.get("date"))
+    time = timelines[path].place(read_datetime(when, hints.time_format))
+    return Row(path, time, value, str(unit) if unit else None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, tzinfo
 
@@ -13,8 +14,9 @@ class Timeline:
     """The rows of one series. `zone` is that of times without one; None stands for the local zone."""
 
     zone: tzinfo | None = None
-    is_backwards: bool = False
-    """The direction of the rows. The first guess matters only if they begin in the repeated hour."""
+    guess_backwards: Callable[[], bool] = lambda: False
+    """Guesses the direction of the rows. It is asked only if they begin in the repeated hour."""
+    _is_backwards: bool = False
     _previous: datetime | None = None
     _seen: set[datetime] = field(default_factory=set)
     """The times so far in the repeated hour."""
@@ -24,7 +26,8 @@ class Timeline:
         """Return the next row's time in microseconds since 1970. Raises ValueError and OverflowError."""
         if time.tzinfo is not None:
             return (time - EPOCH) // MICROSECOND
-        early, late = (round(time.replace(tzinfo=self.zone, fold=fold).timestamp() * 1e6) for fold in (0, 1))
+        early = round(time.replace(tzinfo=self.zone, fold=0).timestamp() * 1e6)
+        late = round(time.replace(tzinfo=self.zone, fold=1).timestamp() * 1e6)
         previous, self._previous = self._previous, time
         if early >= late:
             self._seen.clear()
@@ -33,9 +36,9 @@ class Timeline:
             self._seen.clear()
         if not self._seen:
             self._has_turned = False
-            self.is_backwards = self.is_backwards if previous is None else time < previous
-        elif previous is not None and time != previous and (time < previous) != self.is_backwards:
+            self._is_backwards = self.guess_backwards() if previous is None else time < previous
+        elif previous is not None and time != previous and (time < previous) != self._is_backwards:
             self._has_turned = True
         is_second_pass = self._has_turned or time in self._seen
         self._seen.add(time)
-        return late if is_second_pass != self.is_backwards else early
+        return late if is_second_pass != self._is_backwards else early
