@@ -14,7 +14,7 @@ import sys
 import zlib
 from array import array
 from collections.abc import Sequence
-from itertools import accumulate
+from itertools import accumulate, repeat
 from math import gcd
 from operator import sub
 from typing import Any, Final, cast
@@ -130,7 +130,9 @@ def _column(integers: Sequence[int]) -> Column:
 
 def _integers(column: Column) -> list[int]:
     lowest, common, steps = column.lowest, column.step, _unshuffled(column.data, column.code)
-    return list(accumulate((lowest + common * step for step in steps), initial=column.first))
+    if not any(steps):
+        return list(accumulate(repeat(lowest, len(steps)), initial=column.first))
+    return list(accumulate([lowest + common * step for step in steps], initial=column.first))
 
 
 def _shuffled(numbers: array[Any]) -> bytes:

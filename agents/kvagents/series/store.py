@@ -443,7 +443,7 @@ class Store:
         added, days = 0, []
         for part in by_day(track):
             start, end = part.times[0], part.times[-1] + 1
-            old = between(self.blocks.read(series.id, start, end), start, end)
+            old = self.blocks.exactly(series.id, start, end)
             new = merged([old, part]) if old.times else part
             if new != old:
                 self.blocks.replace(series.id, start, end, new)

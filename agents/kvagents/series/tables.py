@@ -86,6 +86,12 @@ class Blocks:
                     break
         return chained(tracks)
 
+    def exactly(self, series: int, start: int, end: int) -> Track:
+        """Return the points of a period. Unlike :meth:`read`, it decodes no block that lies before."""
+        query = "SELECT data FROM blocks WHERE id >= ? AND id < ? AND last >= ? ORDER BY id"
+        rows = self._db.execute(query, (*_keys(series, start - DAY - MS, end + MS), start - MS))
+        return between(chained(decode(data) for (data,) in rows), start, end)
+
     def replace(self, series: int, start: int, end: int, track: Track) -> None:
         """Put `track` in place of the points from `start` up to `end`."""
         query = "SELECT id, last, count FROM blocks WHERE id >= ? AND id < ? ORDER BY id"

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import platform
-from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from heapq import heapify, heappop, heappush
+from itertools import repeat
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
@@ -14,7 +17,19 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.past import wire
 from kvagents.framework.past.from_node import history_patterns, meaning_of, paths_of, recorded
 from kvagents.framework.past.points import MOST, Points, points_of
-from kvagents.framework.past.track import HOUR, SECOND, By, Span, edges_of, micros, summarized, with_held
+from kvagents.framework.past.track import (
+    EMPTY,
+    HOUR,
+    SECOND,
+    By,
+    Span,
+    Track,
+    edges_of,
+    interleaved,
+    micros,
+    summarized,
+    with_held,
+)
 from kvagents.framework.tree.questions import ask
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path, Pattern
@@ -36,8 +51,27 @@ WATTS: Final[Mapping[str | None, float]] = {"W": 1e-3, "kW": 1.0, "MW": 1e3}
 HOUR_S: Final = 3_600.0
 
 Paths = Path | str | Iterable[Path | str]
-_Page = tuple[Iterator[tuple[int, Any]], bool]
-"""Points of one path, and whether more follow."""
+
+
+@dataclass(slots=True)
+class _Page:
+    """The next points of one path. `resumes_at` is the time from which more must be asked for, if there are any."""
+
+    track: Track
+    resumes_at: int | None
+
+    def take_before(self, time: float) -> Track:
+        times, values = self.track
+        count = bisect_left(times, time)
+        if not count:
+            return EMPTY
+        self.track = Track(times[count:], values[count:])
+        return Track(times[:count], values[:count])
+
+    def extend(self, following: _Page) -> None:
+        times, values = following.track
+        self.track = Track([*self.track.times, *times], [*self.track.values, *values])
+        self.resumes_at = following.resumes_at
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,30 +181,37 @@ class Past:
 
         The values in effect at `start` come first, with their original timestamps.
         """
+        async with aclosing(self.windows(patterns, start, end)) as windows:
+            async for window in windows:
+                points = (zip(times, repeat(path), values) for path, (times, values) in window.items())
+                for time, path, value in interleaved(window.values(), points):
+                    yield PastChange(_time_of(time), path, value)
+
+    async def windows(self, patterns: Paths, start: datetime, end: datetime) -> AsyncGenerator[dict[Path, Track]]:
+        """Yield the same points as :meth:`changes` in bulk: those of each path, for one period after another."""
         texts = _texts(patterns)
         since, until = self._limits(start, end)
         paths = sorted({*await self._recorded(texts), *await paths_of(self.kv, texts)}, key=lambda path: path.key)
-        arguments = {"start": since, "end": until, "most": min(max(BUFFERED // max(len(paths), 1), 50), MOST)}
+        most = min(max(BUFFERED // max(len(paths), 1), 50), MOST)
+        arguments = {"start": since, "end": until, "most": most}
 
         async def of_node(path: Path) -> _Page:
-            return zip(*with_held(await recorded(self.kv, path, since), since, until), strict=True), False
+            return _Page(with_held(await recorded(self.kv, path, since), since, until), resumes_at=None)
 
         async def interrupted(path: Path) -> _Page:
             raise KvError("no_answer", f"the series agent stopped answering while {path} was being read")
 
-        pages = list((await self.each("tracks", paths, {**arguments, "held": True}, _page, of_node)).values())
-        heap = [(point[0], at, point[1]) for at, page in enumerate(pages) if (point := next(page[0], None))]
-        heapify(heap)
-        while heap:
-            time, at, value = heappop(heap)
-            yield PastChange(_time_of(time), paths[at], value)
-            point = next(pages[at][0], None)
-            if point is None and pages[at][1]:
-                more = await self.each("tracks", [paths[at]], {**arguments, "start": time + 1}, _page, interrupted)
-                pages[at] = more[paths[at]]
-                point = next(pages[at][0], None)
-            if point is not None:
-                heappush(heap, (point[0], at, point[1]))
+        pages = await self.each("tracks", paths, {**arguments, "held": True}, _page, of_node)
+        while pages:
+            horizon = min(page.resumes_at or math.inf for page in pages.values())
+            yield {path: track for path, page in pages.items() if (track := page.take_before(horizon)).times}
+            for path, page in pages.items():
+                if page.resumes_at and len(page.track.times) < most // 2:  # early, so that windows stay large
+                    more = await self.each(
+                        "tracks", [path], {**arguments, "start": page.resumes_at}, _page, interrupted
+                    )
+                    page.extend(more[path])
+            pages = {path: page for path, page in pages.items() if page.track.times}
 
     async def paths(self, patterns: Paths) -> list[Path]:
         """The recorded paths that match a pattern; for a pattern that matches none, the paths that have a value."""
@@ -255,7 +296,8 @@ def _total(span: Span, unit: str | None, factor: float | None) -> Total:
 
 
 def _page(reply: Mapping[str, Any]) -> _Page:
-    return zip(*wire.to_track(reply), strict=True), reply["more"]
+    track = wire.to_track(reply)
+    return _Page(track, resumes_at=track.times[-1] + 1 if reply["more"] else None)
 
 
 def _several(paths: Paths) -> Iterable[Path | str]:

@@ -9,11 +9,11 @@ A counter that decreases was reset, replaced or misread: see :mod:`.gains`.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta, tzinfo
-from itertools import pairwise
+from itertools import chain, pairwise
 from operator import sub
-from typing import Any, Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from kvagents.framework.past.gains import TrackChange, increases
 from kvnode.model.kinds import weighted_mean
@@ -24,6 +24,7 @@ DAY: Final = 24 * HOUR
 AMOUNT: Final = "amount"
 """The record type of an imported series whose values are quantities per period, such as kWh per quarter of an hour."""
 
+T = TypeVar("T")
 By = Literal["hour", "day", "week", "month", "year"]
 _STRIDES: Final = {"day": timedelta(1), "week": timedelta(7), "month": timedelta(31), "year": timedelta(366)}
 """From the first day of a period to a day of the next."""
@@ -94,6 +95,12 @@ def merged(tracks: Iterable[Track]) -> Track:
         points.update(zip(*track, strict=True))
     times = sorted(points)
     return Track(times, [points[time] for time in times])
+
+
+def interleaved(tracks: Iterable[Track], items: Iterable[Iterable[T]]) -> Iterator[T]:
+    """Given an item for each point of each track, return all in time order. For equal times, the tracks take turns."""
+    times = list(chain.from_iterable(track.times for track in tracks))
+    return map(list(chain.from_iterable(items)).__getitem__, sorted(range(len(times)), key=times.__getitem__))
 
 
 def number(value: Any) -> float | None:

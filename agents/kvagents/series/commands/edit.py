@@ -44,7 +44,7 @@ from kvnode.data.text.printable import printable
 HISTORY: Final = "@.history"
 PART: Final = 3_000
 """Rows per call. They fit in one event even with the longest texts."""
-PART_WITHOUT_TEXTS: Final = 20_000
+PART_OF_NUMBERS: Final = 20_000
 MOST_LISTED: Final = 100
 
 
@@ -268,7 +268,7 @@ def _parts(staging: Staging, ties: Mapping[str, set[int]]) -> Iterator[tuple[str
     """Yield the path and the points for each call."""
     for path in staging.paths:
         for group in staging.groups(path, ties[path]):
-            size = PART if str in {type(point[1]) for point in group} else PART_WITHOUT_TEXTS
+            size = PART if {type(point[1]) for point in group} & {str, Span} else PART_OF_NUMBERS
             yield from ((path, group[at : at + size]) for at in range(0, len(group), size))
 
 
