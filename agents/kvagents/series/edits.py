@@ -134,7 +134,7 @@ def delete(store: Store, deletion: Deletion, *, dry: bool = False) -> dict[str, 
         if series is None:
             return found
         for day in store.blocks.days(series.id, deletion.start, deletion.end):
-            track = between(store.blocks.read(series.id, day, day + DAY), day, day + DAY)
+            track = store.blocks.exactly(series.id, day, day + DAY)
             hit = [list(point) for point in zip(*track, strict=True) if deletion.hits(*point)]
             found["points"] += len(hit)
             found["samples"] = (found["samples"] + hit)[:SAMPLES]
@@ -185,7 +185,7 @@ def rename(store: Store, deletion: Deletion, to: Path) -> None:
         start, end = month[0], month[-1] + DAY
         if resumed is not None:
             end = min(end, end_of_old)
-        insert(store, to, old.about.unit, between(store.blocks.read(old.id, start, end), start, end))
+        insert(store, to, old.about.unit, store.blocks.exactly(old.id, start, end))
     if resumed is not None:
         _join(store, new, end_of_old, resumed)
     for correction in store.corrections.read(deletion.path):
@@ -216,7 +216,7 @@ def _join(store: Store, series: Series, start: int, end: int) -> None:
     """Remove the gaps that begin in a period."""
     with store.transaction():
         for day in store.blocks.days(series.id, start, end):
-            points = zip(*between(store.blocks.read(series.id, day, day + DAY), day, day + DAY), strict=True)
+            points = zip(*store.blocks.exactly(series.id, day, day + DAY), strict=True)
             kept = {time: value for time, value in points if value is not None or not start <= time < end}
             store.rewrite(series, day, day + DAY, Track(list(kept), list(kept.values())))
         refresh(store, series)

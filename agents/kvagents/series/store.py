@@ -222,7 +222,7 @@ class Store:
             if convert is not None:
                 for day in self.blocks.days(series.id, since):
                     start, end = max(day, since), day + DAY
-                    track = between(self.blocks.read(series.id, start, end), start, end)
+                    track = self.blocks.exactly(series.id, start, end)
                     self.blocks.replace(series.id, start, end, converted_track(track, convert))
                     self.touch(series, [start])
             if convert is not None or old.wraps != about.wraps or (old.record == AMOUNT) != (about.record == AMOUNT):

@@ -42,9 +42,10 @@ from kvnode.data.text.plural import counted
 from kvnode.data.text.printable import printable
 
 HISTORY: Final = "@.history"
-PART: Final = 3_000
-"""Rows per call. They fit in one event even with the longest texts."""
-PART_OF_NUMBERS: Final = 20_000
+PART_BYTES: Final = 360_000
+"""The size of one call. It fits in an event, and does not keep the agent's store busy for long."""
+POINT_BYTES: Final = 18
+HOUR_BYTES: Final = 64
 MOST_LISTED: Final = 100
 
 
@@ -268,8 +269,14 @@ def _parts(staging: Staging, ties: Mapping[str, set[int]]) -> Iterator[tuple[str
     """Yield the path and the points for each call."""
     for path in staging.paths:
         for group in staging.groups(path, ties[path]):
-            size = PART if {type(point[1]) for point in group} & {str, Span} else PART_OF_NUMBERS
+            size = PART_BYTES // _most_bytes([point[1] for point in group])
             yield from ((path, group[at : at + size]) for at in range(0, len(group), size))
+
+
+def _most_bytes(values: Sequence[Any]) -> int:
+    """Return the size in a call of the largest of these rows."""
+    longest = max((len(value.encode(errors="replace")) for value in values if type(value) is str), default=0)
+    return max(POINT_BYTES + longest, HOUR_BYTES if Span in map(type, values) else 0)
 
 
 async def delete(
