@@ -15,8 +15,8 @@ export default function homekit(kv) {
 
   /** @param {string} name */
   async function load(name) {
-    const asked = api.ask("calls/homekit.setup", { method: "POST", body: { name } });
-    setups.set(name, await asked.catch((error) => ({ problem: error.message })));
+    const asked = api.ask("calls/homekit.setup", { method: "POST", body: { name }, isReading: true });
+    setups.set(name, await asked.catch((error) => ({ problem: kv.changes.reasonFor(error) })));
     changed();
   }
 

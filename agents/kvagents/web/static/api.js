@@ -12,6 +12,7 @@ const MAX_AGE_MS = 10_000;
 const LONGEST_MS = 120_000;
 const RETRY_MS = 3000;
 const MOST_TRIES = 20;
+const MOST_UNANSWERED = 16;
 
 export class ApiError extends Error {
   /** @param {ProblemBody} problem */
@@ -42,15 +43,17 @@ export function onLoginNeeded(callback) {
 export async function ask(call, options = {}) {
   if ((options.method ?? "GET") === "GET" || options.isReading) return request(call, options);
   const asked = JSON.stringify([call, options]);
-  const key = unanswered?.asked === asked ? unanswered.key : crypto.getRandomValues(new Uint32Array(4)).join("-");
-  unanswered = { asked, key };
+  const key = unanswered.get(asked) ?? crypto.getRandomValues(new Uint32Array(4)).join("-");
+  unanswered.set(asked, key);
+  if (unanswered.size > MOST_UNANSWERED) unanswered.delete([...unanswered.keys()][0]);
   const answer = await inTime(call, { ...options, headers: { ...options.headers, "Idempotency-Key": key } });
-  if (unanswered?.key === key) unanswered = null;
+  unanswered.delete(asked);
+  if (answer?.undo) unanswered.clear(); // after another edit, the same request is a new wish
   return answer;
 }
 
-/** The last write, until it has succeeded. A repetition bears its key, so that it creates nothing twice. @type {{asked: string, key: string} | null} */
-let unanswered = null;
+/** The keys of the writes that have not succeeded. A repetition bears the same, so that it creates nothing twice. @type {Map<string, string>} */
+const unanswered = new Map();
 
 /** @type {(call: string, options: Options) => Promise<any>} */
 async function inTime(call, options) {

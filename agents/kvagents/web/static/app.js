@@ -4,6 +4,7 @@ import { ask, onLoginNeeded } from "./api.js";
 import { loadConflicts, openConflicts } from "./conflicts.js";
 import { ROOM_ORDER, firstView } from "./devices.js";
 import { closeQuestion, confirm, drawDialogs, drawToasts, say, showDialogs } from "./dialogs.js";
+import { hasRecentChanges, showRecentChanges } from "./edits.js";
 import { guardDoubleTaps, guardSliders } from "./gestures.js";
 import { icon } from "./icons.js";
 import { kv } from "./kvnode.js";
@@ -11,13 +12,13 @@ import { changed, counts, live, onFrame, poll } from "./live.js";
 import { split } from "./paths.js";
 import { openQuestions, recentQuestions } from "./questions.js";
 import { checkVersion, formerSearch, loadStyle, orReload } from "./reloading.js";
-import { attempt, hasDraft, mayDiscard, protectDrafts, wouldLoseWork } from "./saving.js";
+import { Saving, attempt, hasDraft, mayDiscard, protectDrafts, wouldLoseWork } from "./saving.js";
 import { may, session } from "./session.js";
 import { beneath, drawSheet, openSheet, sheetElement } from "./sheet.js";
 import { TRIAL, drawTrialNotice } from "./trial.js";
 import { acknowledgement, openErrors, when } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
-import { explained, followHousehold, language, t } from "./words.js";
+import { followHousehold, language, t } from "./words.js";
 
 /** @typedef {import("./kvnode.js").Page} Page */
 
@@ -213,7 +214,7 @@ function failingStores() {
   return errors.map(({ path, value }) => {
     const host = split(path)[3];
     const text = /full|no space/i.test(value.message) ? t("The disk of {host} is full, so it cannot save changes. Free some space there.", { host }) : t("{host} cannot save changes.", { host });
-    return html`<p class="notice bad offline" role="alert">${text} <span class="small">${value.message}</span></p>`;
+    return html`<p class="notice bad offline" role="alert">${text} ${language === "en" ? html`<span class="small">${value.message}</span>` : nothing}</p>`;
   });
 }
 
@@ -259,6 +260,7 @@ function tools() {
   const isDark = theme() === "dark";
   return html`<div class="tools">
     <button class="plain on-phones" @click=${beginSearch}>${icon("search")}${t("Search")}</button>
+    ${hasRecentChanges() ? html`<button class="plain" @click=${showRecentChanges}>${icon("undo")}${t("Recent changes")}</button>` : nothing}
     <button class="plain" @click=${switchTheme}>${icon(isDark ? "light" : "dark")}${isDark ? t("Light colours") : t("Dark colours")}</button>
     ${session.user ? html`<button class="plain" @click=${logOut}>${icon("out")}${t("Log out {name}", { name: session.user })}</button>` : nothing}
     ${connection()}
@@ -317,6 +319,8 @@ function find() {
 
 // -- login -----------------------------------------------------------------------------------------------------
 
+const loggingIn = new Saving();
+
 function login() {
   return html`<main class="login">
     <form class="card" @submit=${logIn}>
@@ -326,7 +330,7 @@ function login() {
       <div class="field">
         <label for="password">${t("Password")}</label>
         <input id="password" name="password" type="password" autocomplete="current-password" required />
-        ${failure ? html`<p class="wrong" role="alert">${failure}</p>` : nothing}
+        ${loggingIn.problem ? html`<p class="wrong" role="alert">${loggingIn.problem}</p>` : nothing}
       </div>
       <button class="main">${t("Log in")}</button>
       <p class="quiet small">${t("No password? Scan the QR code of your invitation, or ask the owner of the house for a new one.")}</p>
@@ -338,13 +342,9 @@ function login() {
 async function logIn(event) {
   event.preventDefault();
   const given = new FormData(event.target);
-  try {
-    await ask("session", { method: "POST", body: { user: given.get("user"), password: given.get("password") } });
-    location.reload(); // nothing of an earlier user stays in memory
-  } catch (error) {
-    failure = error instanceof Error ? explained(error.message) : String(error);
-  }
-  changed();
+  const body = { user: given.get("user"), password: given.get("password") };
+  const isLoggedIn = await loggingIn.run(() => ask("session", { method: "POST", body, isReading: true }));
+  if (isLoggedIn) location.reload(); // nothing of an earlier user stays in memory
 }
 
 const invitation = () => (location.hash.startsWith("#login=") ? new URLSearchParams(location.hash.slice(1)).get("login") : null);

@@ -6,7 +6,8 @@ import { live } from "./live.js";
 import { awaited, command, confirm, entered, icon, say } from "./parts.js";
 import { pattern, split } from "./paths.js";
 import { entryAt } from "./placing.js";
-import { form, perform } from "./saving.js";
+import { reasonAt } from "./refusals.js";
+import { form, inOwnWords, perform } from "./saving.js";
 import { may, mayConfigure, session } from "./session.js";
 import { about, openErrors, plain, verdict } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
@@ -78,7 +79,8 @@ export class Zigbee {
   /** @param {string} path @param {string} name of the gateway, if there are several */
   #joining(path, name) {
     const what = { ...about(path), name: t("Permit join") };
-    const { quality, reason } = verdict(path);
+    const { quality, reason: said } = verdict(path);
+    const reason = reasonAt(path) || (live.judged(path) ? t("no contact") : said);
     if (this.#isWanted && quality === "fresh") {
       this.#isWanted = false;
       void command(path, what, true);
@@ -124,7 +126,7 @@ export function boardKeys() {
   if (!errors.length) return nothing;
   const item = (/** @type {import("./live.js").Row} */ { value }) => {
     const [name] = value.message.split(" "); // the entry's own name may be one that the house has derived
-    return html`<div class="item plain"><div><h3>${name}</h3><p class="quiet small">${value.message.split(";")[0]}</p></div>
+    return html`<div class="item plain"><div><h3>${name}</h3><div class="quiet small">${inOwnWords(value.message.split(";")[0], t("Its key is missing or wrong."))}</div></div>
       <div class="actions"><button class="main" aria-label="${t("Enter the key")}: ${name}" @click=${() => enterKey(plain(value.path), name)}>${t("Enter the key")}</button></div></div>`;
   };
   return html`<section class="card"><h2>${t("Boards that need a key")}</h2>${errors.map(item)}</section>`;

@@ -8,7 +8,7 @@ import { language, locale, t } from "./words.js";
 /**
  * @typedef {{path: string, name: string, label: string, kind: string, source: import("./values.js").Source | null, isEveryday: boolean, isEvent: boolean}} Part
  *   `name` is the one that the device's type gives it, and `label` the one for people.
- * @typedef {{path: string, type: string, name: string, icon: string, room: string, parts: Part[], main: Part, members: string[], setpoints?: Record<string, string[]>, isEveryday: boolean, isSample: boolean}} Device
+ * @typedef {{path: string, type: string, name: string, icon: string, room: string, parts: Part[], main: Part, members: string[], setpoints?: Record<string, string[]>, isEveryday: boolean, isSample: boolean, isHidden: boolean}} Device
  *   `parts` is sorted by importance, and `main` is the first. A device that is not for everyday use has only settings and diagnostics.
  *   For a thermostat that heats and cools, `setpoints` has the names of the parts that count in each mode.
  * @typedef {{name: string, devices: Device[]}} Room
@@ -42,14 +42,20 @@ export function deviceOf(row) {
     isEvent: !!point.event,
   }));
   const { path, type, icon, members, setpoints } = row;
-  const device = { path, type, icon, name: inLanguage(row.name, parts[0].kind), room: row.room ?? "", parts, main: parts[0], members, setpoints, isEveryday: row.main !== null, isSample: !!row.sample };
+  const device = { path, type, icon, name: inLanguage(row.name, parts[0].kind), room: row.room ?? "", parts, main: parts[0], members, setpoints, isEveryday: row.main !== null, isSample: !!row.sample, isHidden: !!row.hidden };
   parsed.set(row, device);
   return device;
 }
 
-/** The devices of the home screen. The samples of `kv init` give way to the first real one. @param {Device[]} devices */
+/** @param {Device} device */
+const warnsOfDanger = (device) => device.parts.some((part) => ["smoke", "leak"].includes(part.kind));
+
+/**
+ * The devices that the home screen counts. The samples of `kv init` give way to the first real one. Hiding never silences an alarm.
+ * @param {Device[]} devices
+ */
 export function onHomeScreen(devices) {
-  const everyday = devices.filter((device) => device.isEveryday);
+  const everyday = devices.filter((device) => device.isEveryday && (!device.isHidden || warnsOfDanger(device)));
   return everyday.some((device) => device.main.source) ? everyday.filter((device) => !device.isSample) : everyday;
 }
 

@@ -1,12 +1,12 @@
 // Edits of the house. Each first names the rules that it would affect, and can be undone afterwards.
 
-import { ask } from "./api.js";
-import { Dialog, say } from "./dialogs.js";
+import { ask, read } from "./api.js";
+import { Dialog, closeQuestion, say } from "./dialogs.js";
 import { icon } from "./icons.js";
 import { changed, live } from "./live.js";
 import { Cancelled, Refusal, perform } from "./saving.js";
 import { session } from "./session.js";
-import { withoutUndone } from "./undo_list.js";
+import { afterOwnWrite, laterChange, withoutUndone } from "./undo_list.js";
 import { about, ago, plain, spoken } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { t } from "./words.js";
@@ -100,6 +100,25 @@ export async function write(writes, text, { question, toast, ifTaken, isForGood 
 }
 
 /**
+ * Save a draft that is based on a version of an entry. If that has been replaced, the draft is refused once, and
+ * `rebase` gets the present entry, so that the input can still be saved.
+ * @param {string} path
+ * @param {() => Promise<unknown>} save
+ * @param {(entry: {value?: any, dots: string[]}) => unknown} rebase
+ */
+export async function saveDraft(path, save, rebase) {
+  try {
+    await save();
+  } catch (error) {
+    if (/** @type {{code?: string}} */ (error).code !== "cas_failed") throw error;
+    rebase(await read(path));
+    throw new Refusal(
+      `${t("Not saved: someone else changed this in the meantime.")} ${t("Save again to replace that.")}`,
+    );
+  }
+}
+
+/**
  * {@link write} for a button. Resolves to true if it was written.
  * @param {Writes} writes
  * @param {string} text
@@ -152,6 +171,9 @@ function remember(text, steps) {
   return time;
 }
 
+/** Note that a control has replaced these versions of a value. @param {string[]} replaced @param {string} dot */
+export const noteOwnWrite = (replaced, dot) => store(afterOwnWrite(recent(), replaced, dot));
+
 /** @param {string} text for the list of recent changes @param {Step[]} steps */
 export function offerUndo(text, steps, toast = text) {
   const time = remember(text, steps);
@@ -162,16 +184,18 @@ export function offerUndo(text, steps, toast = text) {
 /** @param {string} time of the change */
 const undo = (time) =>
   perform("undo", async () => {
-    const change = recent().find((listed) => listed.time === time);
+    const changes = recent();
+    const change = changes.find((listed) => listed.time === time);
     if (!change) return;
+    const later = laterChange(changes, change);
+    if (later) throw new Refusal(t("First undo your later change: {text}", later));
     const redo = await send({ undo: change.steps });
     store(withoutUndone(recent(), change, redo));
     say(t("Undone."));
   });
 
-export function recentChanges() {
-  const changes = recent();
-  if (!changes.length) return nothing;
+/** @param {(time: string) => unknown} onUndo */
+function listOfChanges(onUndo) {
   const item = (/** @type {Change} */ { text, time }) =>
     html`<div class="item plain">
       <div>
@@ -179,13 +203,29 @@ export function recentChanges() {
         <p class="quiet small">${ago(time)}</p>
       </div>
       <div class="actions">
-        <button aria-label="${t("Undo")}: ${text}" @click=${() => undo(time)}>${icon("undo")}${t("Undo")}</button>
+        <button aria-label="${t("Undo")}: ${text}" @click=${() => onUndo(time)}>${icon("undo")}${t("Undo")}</button>
       </div>
     </div>`;
+  return recent().map(item);
+}
+
+export const hasRecentChanges = () => recent().length > 0;
+
+export function recentChanges() {
+  if (!hasRecentChanges()) return nothing;
   return html`<section class="card">
     <h2>${t("Recent changes")}</h2>
-    ${changes.map(item)}
+    ${listOfChanges(undo)}
   </section>`;
+}
+
+/** The same list in a dialog, for users who have no Set up. */
+export function showRecentChanges() {
+  const body = listOfChanges((time) => {
+    closeQuestion();
+    return undo(time);
+  });
+  return new Dialog({ title: t("Recent changes"), body, no: t("Close") }).show();
 }
 
 /** @param {{writes: Writes}} edit */

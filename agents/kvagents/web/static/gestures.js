@@ -58,11 +58,11 @@ function dropStrayTap(event) {
   const target = /** @type {Element} */ (event.target);
   const hasLeft = !tapped?.isConnected || !!tapped.closest("dialog:not([open])");
   const isCovered = target.closest("dialog")?.contains(tapped) === false;
-  if (event.detail > 1 && (hasLeft || isCovered)) {
+  if (event.detail > 1 && (hasLeft || isCovered || target.closest("button.main") === tapped)) {
     event.preventDefault();
     event.stopPropagation();
   } else tapped = target.closest("button, a") ?? target;
 }
 
-/** The second half of a double tap must not hit what the first has brought under the finger. */
+/** The second half of a double tap must not save again, or hit what the first has brought under the finger. */
 export const guardDoubleTaps = () => document.addEventListener("click", dropStrayTap, true);

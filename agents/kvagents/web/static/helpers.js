@@ -2,13 +2,14 @@
 
 import { read } from "./api.js";
 import { House, roomsOf, spokenNames } from "./devices.js";
-import { call, deletion, edit, write } from "./edits.js";
-import { changed, onFrame } from "./live.js";
+import { call, deletion, write } from "./edits.js";
+import { onFrame } from "./live.js";
 import { freePath, hasNamesake } from "./new_names.js";
 import { closeQuestion, confirm, entered, goAfter, href, icon, lookOf, say } from "./parts.js";
 import { split } from "./paths.js";
 import { entryAt, rowsBelow } from "./placing.js";
 import { Refusal, Saving, form, perform } from "./saving.js";
+import { may } from "./session.js";
 import { addGroup } from "./things.js";
 import { understand } from "./typed.js";
 import { about, plain, title } from "./values.js";
@@ -135,13 +136,15 @@ async function addHelper(devices) {
 export const isHelper = ({ parts, main, members }) => !main.source && (parts.length === 1 || members.length > 0);
 
 /** Delete a helper, with the rules that only it starts, such as that of a scene. @param {Device} helper */
-export async function removeHelper({ name, main: { path } }) {
-  const rules = (await rowsBelow("agent.rules").catch(() => [])).filter(({ value }) => plain(value?.when) === path && !value.at);
+export const removeHelper = (helper) => goAfter(perform(helper.main.path, () => deleteHelper(helper)), "#/rooms");
+
+/** @param {Device} helper */
+async function deleteHelper({ name, main: { path } }) {
+  const rules = (may("read", "agent.rules") ? await rowsBelow("agent.rules") : []).filter(({ value }) => plain(value?.when) === path && !value.at);
   const own = (await Promise.all([entryAt(path), entryAt(`@.about.${path}`)])).flatMap((row) => row ?? []);
   const listed = rules.length ? html`<p>${t("The rules that it starts are deleted too:")}</p><ul>${rules.map((rule) => html`<li>${title(split(rule.path))}</li>`)}</ul>` : nothing;
   const question = { title: t("Delete {name}?", { name }), body: listed, yes: t("Delete") };
-  await goAfter(edit([...own, ...rules].map(deletion), t("Deleted {name}.", { name }), question), "#/rooms");
-  changed();
+  await write([...own, ...rules].map(deletion), t("Deleted {name}.", { name }), { question });
 }
 
 /** The scenes and helpers of the house, and the button for a new helper. @param {Device[]} devices */

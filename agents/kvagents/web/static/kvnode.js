@@ -8,7 +8,7 @@ import { numberOf } from "./number_of.js";
 import * as parts from "./parts.js";
 import * as paths from "./paths.js";
 import * as periods from "./period_choice.js";
-import { Cancelled, Refusal, Saving, form, mayDiscard, perform } from "./saving.js";
+import { Cancelled, Refusal, Saving, form, mayDiscard, perform, reasonFor } from "./saving.js";
 import { may, session } from "./session.js";
 import { understand } from "./typed.js";
 import * as values from "./values.js";
@@ -28,7 +28,7 @@ import { language, locale, t } from "./words.js";
  */
 
 /** The one path of every change; saving.js describes it. */
-const changes = { perform, form, Saving, understand, write, edit, call, deletion, mayDiscard, Refusal, Cancelled };
+const changes = { perform, form, Saving, understand, write, edit, call, deletion, mayDiscard, reasonFor, Refusal, Cancelled };
 
 export const kv = { api, changes, live, changed, parts, paths, periods, downloads, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon, t, language, locale, numberOf };
 

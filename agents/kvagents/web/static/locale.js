@@ -1,38 +1,56 @@
-// The household's locale, under Set up.
+// The household's language and units, under Set up.
 
-import { deletion, edit } from "./edits.js";
-import { entryAt } from "./placing.js";
+import { read } from "./api.js";
+import { deletion, write } from "./edits.js";
+import { perform } from "./saving.js";
 import { may } from "./session.js";
 import { html, live as bound, nothing } from "./vendor/lit.js";
 import { household, locale, t } from "./words.js";
 
+/** @typedef {{tag: string, degrees: string, hours: string}} Choice Each is empty unless it has been chosen. */
+
 const ENTRY = "@.locale";
 const OFFERED = ["en-US", "en-GB", "en-CA", "en-AU", "de-DE", "de-AT", "de-CH"];
 
-/** @param {any} event */
-async function choose({ target: { value } }) {
-  const entry = await entryAt(ENTRY);
-  const write = value ? { path: ENTRY, value, expect: entry?.dots ?? [] } : deletion(entry ?? { path: ENTRY });
-  if (await edit([write], t("Changed the language and units."))) location.reload();
+/** @type {Choice} */
+const chosen = { tag: household?.tag ?? "", degrees: household?.degrees ?? "", hours: household?.hours ?? "" };
+
+/** @param {Choice} choice */
+async function save({ tag, degrees, hours }) {
+  const value = [tag, degrees, hours].filter(Boolean).join(" ");
+  const { dots } = await read(ENTRY);
+  const change = value ? { path: ENTRY, value, expect: dots } : deletion({ path: ENTRY, dots });
+  await write([change], t("Changed the language and units."));
+  location.reload();
+}
+
+/**
+ * @param {keyof Choice} key
+ * @param {string} label
+ * @param {Record<string, string | undefined>} titles by value
+ */
+function field(key, label, titles) {
+  const choose = (/** @type {any} */ { target: { value } }) => perform(ENTRY, () => save({ ...chosen, [key]: value }));
+  const option = (/** @type {string} */ value) =>
+    html`<option value=${value} .selected=${bound(value === chosen[key])}>${titles[value]}</option>`;
+  return html`<div class="field">
+    <label for="locale-${key}">${label}</label>
+    <select id="locale-${key}" @change=${choose}>
+      ${Object.keys(titles).map(option)}
+    </select>
+  </div>`;
 }
 
 export function localeCard() {
   if (!may("write", ENTRY)) return nothing;
-  const chosen = household?.tag ?? "";
   const names = new Intl.DisplayNames(locale, { type: "language", languageDisplay: "standard" });
-  const option = (/** @type {string} */ tag) =>
-    html`<option value=${tag} .selected=${bound(tag === chosen)}>
-      ${tag ? names.of(tag) : t("As each browser prefers")}
-    </option>`;
+  const languages = Object.fromEntries([...OFFERED, chosen.tag].filter(Boolean).map((tag) => [tag, names.of(tag)]));
+  const usual = chosen.tag ? t("As usual in the country") : t("Standard");
   return html`<section class="card">
-    <h2 id="locale">${t("Language and units")}</h2>
-    <div class="field">
-      <select aria-labelledby="locale" @change=${choose}>
-        ${[...new Set(["", ...OFFERED, chosen])].map(option)}
-      </select>
-      <span class="hint"
-        >${t("For all pages and messages. The United States have °F and twelve hours. Rules keep their meaning.")}</span
-      >
-    </div>
+    <h2>${t("Language and units")}</h2>
+    ${field("tag", t("Language"), { "": t("As each browser prefers"), ...languages })}
+    ${field("degrees", t("Temperatures"), { "": usual, "°C": "°C", "°F": "°F" })}
+    ${field("hours", t("Clock"), { "": usual, "24h": t("24 hours"), "12h": t("12 hours") })}
+    <p class="quiet small">${t("For all pages and messages. Rules keep their meaning.")}</p>
   </section>`;
 }

@@ -1,11 +1,11 @@
 // Setting up the channels through which messages reach a phone, each with a test message.
 
-import { ask } from "./api.js";
+import { ApiError, ask } from "./api.js";
 import { deletion, edit, write } from "./edits.js";
 import { changed, live } from "./live.js";
 import { entered, icon } from "./parts.js";
 import { slug, split } from "./paths.js";
-import { Refusal, form, perform, reasonFor } from "./saving.js";
+import { Refusal, form, inOwnWords, originalOf, perform, wordingFor } from "./saving.js";
 import { session } from "./session.js";
 import { openErrors, plain, title } from "./values.js";
 import { html, nothing, render, repeat } from "./vendor/lit.js";
@@ -71,18 +71,19 @@ function enteredChannel() {
   };
 }
 
-/** What is wrong with a new channel, if anything. @param {string} path @param {Record<string, string>} entry @returns {Promise<string | undefined>} */
-async function mistakeIn(path, entry) {
-  if (live.get(path)) return t("A channel has this name already.");
-  if (!serviceOf(entry)) return t("Say where the messages are to go.");
+/** Check a new channel. Throws like any change. @param {string} path @param {Record<string, string>} entry */
+async function check(path, entry) {
+  if (live.get(path)) throw new Refusal(t("A channel has this name already."));
+  if (!serviceOf(entry)) throw new Refusal(t("Say where the messages are to go."));
   const { problems } = await ask("check", { method: "POST", body: { kind: "notify", name: split(path)[2], entries: { [path]: entry } } });
-  return problems.find((/** @type {any} */ problem) => problem.path === path)?.message;
+  const mistake = problems.find((/** @type {any} */ problem) => problem.path === path);
+  if (mistake) throw new ApiError({ status: 400, code: "bad_value", detail: mistake.message });
 }
 
 export class Messages {
   /** @type {import("./live.js").Watch | null} */
   #watch = null;
-  /** What has become of each channel's last test. @type {Map<string, string>} */
+  /** What has become of each channel's last test. @type {Map<string, unknown>} */
   #tests = new Map();
 
   open() {
@@ -104,8 +105,7 @@ export class Messages {
     const save = async () => {
       const { name, entry, secret } = enteredChannel();
       const path = `${CHANNELS}.${agent}.${name}`;
-      const mistake = await mistakeIn(path, entry);
-      if (mistake) throw new Refusal(mistake);
+      await check(path, entry);
       await write([allowing(serverOf(entry)), { path, value: entry, expect: [] }], t("Created {name}.", { name: title([name]) }));
       void this.#test(path, secret);
     };
@@ -121,7 +121,8 @@ export class Messages {
         await ask("test-messages", { method: "POST", body: { entry, secret } });
         this.#tests.set(entry, t("The test message was sent."));
       } catch (error) {
-        this.#tests.set(entry, t("The test message was not sent: {message}", { message: reasonFor(error) }));
+        const wording = wordingFor(error);
+        this.#tests.set(entry, html`${t("The test message was not sent: {message}", { message: wording.text })}${originalOf(wording)}`);
       }
     });
   }
@@ -136,7 +137,7 @@ export class Messages {
     return html`<div class="item plain person">
       <div><h3>${name} <span class="tag">${t(SERVICES[serviceOf(row.value)].name)}</span></h3>
         ${row.value.ntfy ? html`<p class="quiet small mono">${row.value.ntfy}</p>` : nothing}
-        <p class="small" aria-live="polite">${this.#tests.get(row.path) ?? error?.message}</p></div>
+        <div class="small" aria-live="polite">${this.#tests.get(row.path) ?? (error && inOwnWords(error.message))}</div></div>
       <div class="actions">${server ? html`<button class="main" @click=${allow}>${t("Allow {name}", { name: server })}</button>` : nothing}
         <button aria-label="${t("Send a test message")}: ${name}" @click=${() => this.#test(row.path)}>${t("Send a test message")}</button>
         <button class="danger" aria-label="${t("Delete")} ${name}" @click=${remove}>${t("Delete")}</button></div>

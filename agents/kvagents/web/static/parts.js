@@ -3,16 +3,19 @@
 import { ApiError, ask, place, set } from "./api.js";
 import { colourOf, hexOf, isColour } from "./colours.js";
 import { confirm, say } from "./dialogs.js";
+import { noteOwnWrite } from "./edits.js";
+import { hasHandHold, sayHoldEnded } from "./holds.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { attempt, perform } from "./saving.js";
+import { wordingOf } from "./refusals.js";
+import { attempt, perform, tell } from "./saving.js";
 import { may } from "./session.js";
 import { understand } from "./typed.js";
 import { degreeOf, stepped, toShown, unitOf } from "./units.js";
 import { age, asShown, number, plain, text, withClock, withUnit } from "./values.js";
 import { html, live as bound, nothing, svg } from "./vendor/lit.js";
 import { weekSummary } from "./week.js";
-import { explained, keypadFor, t } from "./words.js";
+import { keypadFor, t } from "./words.js";
 import { instantOf, localTime } from "./zone.js";
 
 export { attempt, confirm, icon, lookOf, say };
@@ -114,22 +117,36 @@ export function refusesTap() {
 }
 
 /**
- * Set a value, either at its own path or at its device's command path. Resolves to false if the user backs out, or if the page is offline.
+ * Set a value, either at its own path or at its device's command path. Resolves to false if it was not carried out.
  * @param {string} path
  * @param {About} what
  * @param {any} value
  */
 export async function command(path, what, value) {
   const to = what.writes;
-  if (to === null) return;
+  if (to === null) return false;
   if (refusesTap() || (needsAsking(path, what, value) && !(await askFirst(path, what, value))) || refusesTap()) return false;
   if (to === path && !what.isGroup) return setInTurn(path, value);
   const asked = { value, since: live.now() };
+  const wasHeld = hasHandHold(path);
   commands.set(path, asked);
   changed();
   // No compare-and-set: the last command to a device wins.
   const result = await attempt(() => ask(`commands/${place(path)}`, { method: "POST", body: value }).catch((error) => notCarriedOut(error, what)));
-  if (commands.get(path) !== asked) return;
+  if (wasHeld && result && result.outcome !== "pending") sayHoldEnded(what.name);
+  if (commands.get(path) === asked) followUp(path, what, asked, result);
+  return !!result;
+}
+
+/**
+ * Say what has become of the last command, and end the wait for it in time.
+ * @param {string} path
+ * @param {About} what
+ * @param {{value: any}} asked
+ * @param {{outcome: string, took?: any} | undefined} result
+ */
+function followUp(path, what, asked, result) {
+  const { value } = asked;
   if (result?.outcome === "adjusted" && result.took === undefined) say(t("{name}: held devices were left out.", { name: what.name }));
   else if (result?.outcome === "adjusted") sayWhatItTook(what, value, result.took);
   // Without a read-back, the value may yet arrive as a reading. An action has none to wait for.
@@ -158,7 +175,8 @@ export const outcomeInWords = (result) => (result.retried ? t("still trying") : 
  */
 function notCarriedOut(error, what) {
   if (!(error instanceof ApiError) || error.code !== "not_carried_out") throw error;
-  say(`${what.name}: ${outcomeInWords(error.problem)}: ${explained(error.problem.message ?? "")}`);
+  const { text, original } = wordingOf(error.problem.message ?? "");
+  tell({ text: [what.name, outcomeInWords(error.problem), original ? "" : text].filter(Boolean).join(": "), original });
 }
 
 /** @type {Map<string, Promise<string[] | undefined>>} The dots of our own latest write, until the watch shows it. */
@@ -172,7 +190,7 @@ const SETTLE_MS = 1000;
  */
 async function setInTurn(path, value) {
   const earlier = commands.has(path) ? writes.get(path) : undefined;
-  const mine = (earlier ?? Promise.resolve(live.get(path)?.dots ?? [])).then((dots) => dots && attempt(async () => [(await set(path, value, dots)).dot]));
+  const mine = (earlier ?? Promise.resolve(live.get(path)?.dots ?? [])).then((dots) => dots && attempt(() => setOwn(path, value, dots)));
   const asked = { value, since: live.now(), dots: /** @type {string[]} */ ([]) };
   writes.set(path, mine);
   commands.set(path, asked);
@@ -180,6 +198,14 @@ async function setInTurn(path, value) {
   asked.dots = (await mine) ?? [];
   setTimeout(() => commands.get(path) === asked && (commands.delete(path), changed()), asked.dots.length ? SETTLE_MS : 0);
   changed();
+  return asked.dots.length > 0;
+}
+
+/** Returns the new dots. @type {(path: string, value: any, dots: string[]) => Promise<string[]>} */
+async function setOwn(path, value, dots) {
+  const { dot } = await set(path, value, dots);
+  noteOwnWrite(dots, dot);
+  return [dot];
 }
 
 /**

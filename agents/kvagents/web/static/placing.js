@@ -1,8 +1,8 @@
 // The life of a device: naming and placing it, replacing it, and removing it. Also the order of rooms.
 
-import { ask } from "./api.js";
+import { ask, read } from "./api.js";
 import { ROOM_ORDER } from "./devices.js";
-import { deletion, write } from "./edits.js";
+import { deletion, saveDraft, write } from "./edits.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { attempt, entered, goAfter, icon, say } from "./parts.js";
@@ -27,8 +27,8 @@ export async function rowsBelow(path) {
   return rows;
 }
 
-/** The entry at a path, if it has one. @param {string} path @returns {Promise<import("./live.js").Row | undefined>} */
-export const entryAt = async (path) => (await ask("entries", { query: { path, depth: 0 } }).catch(() => null))?.rows[0];
+/** The entry at a path, if it has one that the user may read. @param {string} path @returns {Promise<import("./live.js").Row | undefined>} */
+export const entryAt = async (path) => (may("read", path) ? (await ask("entries", { query: { path, depth: 0 } })).rows[0] : undefined);
 
 /**
  * Ask for a name and a room. Resolves to true once they are saved.
@@ -77,29 +77,41 @@ function iconField(device, changes) {
   return html`<details><summary>${t("Icon")}</summary><div class="icons" role="radiogroup" aria-label=${t("Icon")}>${[...new Set([...offeredIcons, device.icon])].map(choice)}</div></details>`;
 }
 
-/** "Ask first" and "Adults only". A mark from another entry than its `own` is only shown. @type {(device: Device, own: any, changes: Record<string, unknown>) => unknown} */
+/** "Hide", and for operators "Ask first" and "Adults only". A mark from another entry than its `own` is only shown. @type {(device: Device, own: any, changes: Record<string, unknown>) => unknown} */
 function markFields(device, own, changes) {
   const { asksFirst, isForAdults } = about(device.main.path);
   const mark = (/** @type {string} */ key, /** @type {boolean} */ isSet, /** @type {string} */ label) =>
     html`<label><input type="checkbox" ?checked=${isSet} ?disabled=${isSet && !own[key]} @change=${(/** @type {any} */ event) => (changes[key] = event.target.checked || undefined)} />${label}</label>`;
-  return html`<div class="ticks">${mark("confirm", asksFirst, t("Ask first"))}${mark("adults", isForAdults, t("Adults only"))}</div>`;
+  const protections = session.rules ? nothing : html`${mark("confirm", asksFirst, t("Ask first"))}${mark("adults", isForAdults, t("Adults only"))}`;
+  return html`<div class="ticks">${protections}${device.isEveryday ? mark("hidden", device.isHidden, t("Hide")) : nothing}</div>`;
 }
 
 /** Name a device and put it into a room. Resolves to true once that is saved. @param {Device} device */
 export async function placeDevice(device, title = t("Name and room")) {
   const entry = `@.about.${device.path}`;
-  const own = await attempt(() => ask("entries", { query: { path: entry, depth: 0 } }).then(({ rows }) => rows[0] ?? { dots: [] }));
+  const own = await attempt(async () => (await entryAt(entry)) ?? { value: {}, dots: [] });
   if (!own) return false;
   /** @type {Record<string, unknown>} */
   const changes = {};
   const thing = session.rules ? undefined : new ThingFields(device, own.value ?? {}, changes);
-  const more = html`${thing?.element}${iconField(device, changes)}${session.rules ? nothing : markFields(device, own.value ?? {}, changes)}`;
+  const more = html`${thing?.element}${iconField(device, changes)}${markFields(device, own.value ?? {}, changes)}`;
   const save = async (/** @type {{name?: string, area?: string}} */ given) => {
     await thing?.finish();
-    await write([{ path: entry, value: { ...own.value, ...given, ...changes }, expect: own.dots }], t("Changed {name}.", { name: given.name ?? device.name }));
+    const gaps = { name: given.name ?? device.name };
+    const text = changes.hidden ? t("{name} is now hidden.", gaps) : t("Changed {name}.", gaps);
+    const change = () => write([{ path: entry, value: { ...own.value, ...given, ...changes }, expect: own.dots }], text);
+    await saveDraft(entry, change, (present) => Object.assign(own, present));
   };
   return askPlace(title, { ...device, model: device.main.source?.device?.model }, { yes: t("Save"), more, save }).finally(() => thing?.close());
 }
+
+/** Give a hidden device its tile back. @param {Device} device */
+export const showDevice = (device) =>
+  perform(device.path, async () => {
+    const path = `@.about.${device.path}`;
+    const { value, dots } = await read(path);
+    await write([{ path, value: { ...value, hidden: undefined }, expect: dots }], t("{name} is shown again.", device));
+  });
 
 /** Go through the devices until the user cancels. @param {Device[]} devices */
 export async function placeAll(devices) {
@@ -164,17 +176,21 @@ export async function removeDevice(device) {
   const rows = await attempt(() => rowsBelow(adopterOf(device) ?? ""));
   const request = rows && requestOf(device, rows);
   if (!request) return;
-  // With its name left behind, rules would take its path for a plain value, and have no error.
-  const names = (await rowsBelow(`@.about.${plain(request.value.dest)}`)).map(deletion);
-  const writes = [{ ...request, value: { ...request.value, enabled: false } }, ...names];
   const question = { title: t("Remove {name}", device), body: html`<p>${t("You can adopt it again under Set up.")}</p>`, yes: t("Remove") };
-  const remove = () => write(writes, t("Removed {name}.", device), { question, isForGood: !request.expect.length });
+  const remove = async () => {
+    // With its name left behind, rules would take its path for a plain value, and have no error.
+    const names = (await rowsBelow(`@.about.${plain(request.value.dest)}`)).map(deletion);
+    const writes = [{ ...request, value: { ...request.value, enabled: false } }, ...names];
+    await write(writes, t("Removed {name}.", device), { question, isForGood: !request.expect.length });
+  };
   await goAfter(perform(request.path, remove), "#/rooms");
 }
 
 /** @param {string[]} names in their present order */
 export async function orderRooms(names) {
-  const [order, list, dots] = [[...names], document.createElement("ol"), live.get(ROOM_ORDER)?.dots ?? []];
+  const order = [...names];
+  const list = document.createElement("ol");
+  let dots = live.get(ROOM_ORDER)?.dots ?? [];
   const raise = (/** @type {number} */ at) => {
     order.splice(at - 1, 0, ...order.splice(at, 1));
     draw();
@@ -186,6 +202,7 @@ export async function orderRooms(names) {
   const draw = () => render(order.map(item), list);
   list.className = "order";
   draw();
-  const save = () => write([{ path: ROOM_ORDER, value: order, expect: dots }], t("Changed the order of rooms."));
+  const change = () => write([{ path: ROOM_ORDER, value: order, expect: dots }], t("Changed the order of rooms."));
+  const save = () => saveDraft(ROOM_ORDER, change, (present) => (dots = present.dots));
   await form({ title: t("Order of rooms"), fields: list, yes: t("Save"), save });
 }

@@ -38,7 +38,7 @@ export default function presence(kv) {
     if (isScanning) return;
     isScanning = true;
     changed();
-    scanned = (await parts.attempt(() => api.ask("calls/inv.scan", { method: "POST", body: {} })))?.rows ?? scanned;
+    scanned = (await parts.attempt(() => api.ask("calls/inv.scan", { method: "POST", body: {}, isReading: true })))?.rows ?? scanned;
     isScanning = false;
     changed();
   }
@@ -63,7 +63,7 @@ export default function presence(kv) {
         <h3>${name} ${isPrivate(device) ? html`<span class="tag">${t("probably a phone")}</span>` : nothing}</h3>
         <p class="quiet small">${device.address}, ${device.mac}</p>
       </div>
-      <div class="actions">${owner ? html`<a href=${parts.href(owner)}>${owner}</a>` : html`<button aria-label="${t("Choose")}: ${name}" @click=${() => choose(device)}>${t("Choose")}</button>`}</div>
+      <div class="actions">${owner ? html`<a href=${parts.href(owner)}>${kv.values.about(owner).name}</a>` : html`<button aria-label="${t("Choose")}: ${name}" @click=${() => choose(device)}>${t("Choose")}</button>`}</div>
     </div>`;
   }
 

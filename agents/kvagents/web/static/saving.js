@@ -3,9 +3,9 @@
 // under way, and says why a change was refused. Input stays until it is saved, or until the user gives it up.
 
 import { ApiError } from "./api.js";
-import { Dialog, openDialogs, say } from "./dialogs.js";
+import { Dialog, confirm, openDialogs, say } from "./dialogs.js";
 import { changed } from "./live.js";
-import { inPlainWords } from "./refusals.js";
+import { wordingOf } from "./refusals.js";
 import { html, nothing } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -15,15 +15,43 @@ export class Refusal extends Error {}
 /** The user has backed out of a question. */
 export class Cancelled extends Error {}
 
-/** Say why a change was not made. An error that is a bug is thrown again. @param {unknown} error */
-export function reasonFor(error) {
-  if (error instanceof Cancelled) return "";
-  if (error instanceof Refusal) return error.message;
+/** @typedef {import("./refusals.js").Wording} Wording */
+
+/** Say why a change was not made. An error that is a bug is thrown again. @param {unknown} error @returns {Wording} */
+export function wordingFor(error) {
+  if (error instanceof Cancelled) return { text: "" };
+  if (error instanceof Refusal) return { ...(error.cause ? wordingFor(error.cause) : {}), text: error.message };
   if (!(error instanceof ApiError)) throw error;
-  if (error.code === "cas_failed") return t("Not saved: someone else changed this in the meantime.");
-  const message = inPlainWords(error.message);
-  if (error.problem.outcome !== "unknown") return message;
-  return t("{message}. It may have been written: check before you try again.", { message });
+  if (error.code === "cas_failed") return { text: t("Not saved: someone else changed this in the meantime.") };
+  const wording = error.problem.status ? wordingOf(error.message, error.code) : { text: error.message };
+  if (error.problem.outcome !== "unknown") return wording;
+  const message = wording.text.replace(/\.$/, "");
+  return { ...wording, text: t("{message}. It may have been written: check before you try again.", { message }) };
+}
+
+/** @param {unknown} error */
+export const reasonFor = (error) => wordingFor(error).text;
+
+/** Show a toast, which offers the server's own words if it only stands in for them. @param {Wording} wording */
+export function tell({ text, original }) {
+  const show = () => void confirm(text, html`<p lang="en">${original}</p>`, t("Done"), false, false);
+  if (original) say(text, t("Details"), show);
+  else if (text) say(text);
+}
+
+/** The server's own words, folded away. @param {Wording} wording */
+export const originalOf = ({ original }) =>
+  original
+    ? html`<details class="small">
+        <summary>${t("Details")}</summary>
+        <p lang="en">${original}</p>
+      </details>`
+    : nothing;
+
+/** A remark of the server, for the page. @param {string} text @param {string} [standIn] in case it has no translation */
+export function inOwnWords(text, standIn) {
+  const wording = wordingOf(text);
+  return html`${(wording.original && standIn) || wording.text}${originalOf(wording)}`;
 }
 
 /**
@@ -36,8 +64,7 @@ export async function attempt(act) {
   try {
     return await act();
   } catch (error) {
-    const reason = reasonFor(error);
-    if (reason) say(reason);
+    tell(wordingFor(error));
     return undefined;
   }
 }
@@ -66,6 +93,8 @@ export class Saving {
   isBusy = false;
   /** Why the last try was refused. It is empty while one is under way. */
   problem = "";
+  /** The server's words for that, if the page has none of its own. @type {string | undefined} */
+  #original;
 
   /** Resolves to true if the change was made. @param {() => Promise<unknown>} change */
   async run(change) {
@@ -76,7 +105,7 @@ export class Saving {
       await change();
       return true;
     } catch (error) {
-      this.problem = reasonFor(error);
+      ({ text: this.problem, original: this.#original } = wordingFor(error));
       return false;
     } finally {
       this.isBusy = false;
@@ -90,7 +119,10 @@ export class Saving {
   }
 
   notice() {
-    return this.problem ? html`<p class="notice bad refusal" role="alert">${this.problem}</p>` : nothing;
+    if (!this.problem) return nothing;
+    const details = originalOf({ text: this.problem, original: this.#original });
+    return html`<p class="notice bad refusal" role="alert">${this.problem}</p>
+      ${details}`;
   }
 }
 
@@ -145,11 +177,14 @@ export function protectDrafts() {
 /** A page marks its draft with the class `unsaved`. */
 export function hasDraft() {
   if (isGivenUp) return false;
-  return !!document.querySelector(".unsaved") || openDialogs().some((dialog) => dialog.hasDraft && !dialog.isBusy);
+  return !!document.querySelector(".unsaved") || hasDraftInDialog();
 }
 
-/** True if a reload would drop the draft of an editor. One that also has the class `kept` outlasts a reload. */
-export const wouldLoseWork = () => !isGivenUp && !!document.querySelector(".unsaved:not(.kept)");
+const hasDraftInDialog = () => openDialogs().some((dialog) => dialog.hasDraft && !dialog.isBusy);
+
+/** True if a reload would drop a draft. One that also has the class `kept` outlasts a reload. */
+export const wouldLoseWork = () =>
+  !isGivenUp && (!!document.querySelector(".unsaved:not(.kept)") || hasDraftInDialog());
 
 /** @type {Dialog | undefined} */
 let discarding;

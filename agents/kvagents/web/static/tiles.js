@@ -1,44 +1,39 @@
 // One small tile for each device: its icon, name and state. A tap switches it, or else opens its details.
 
-import { partOf } from "./devices.js";
+import { inferredMovement, moveOnTap } from "./blinds.js";
+import { holdOn } from "./holds.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { awaited, command, control, href, icon, lookOf, trouble } from "./parts.js";
-import { ALARMS, freshValue, isAction, isActive, isDoor, isMovable, isScene, lacksThermometer, movementOf, roomTemperature, statePart, stateWords, verdictOn } from "./states.js";
-import { about, isDisabled, title } from "./values.js";
+import { reasonAt } from "./refusals.js";
+import {
+  ALARMS,
+  freshValue,
+  isAction,
+  isActive,
+  isMovable,
+  isScene,
+  lacksThermometer,
+  roomTemperature,
+  shownParts,
+  statePart,
+  stateWords,
+  verdictOn,
+} from "./states.js";
+import { about, isDisabled, isOfStoppedAgent, title } from "./values.js";
 import { classMap, html, nothing } from "./vendor/lit.js";
 import { nextOf } from "./week.js";
 import { t } from "./words.js";
 
 /** @typedef {import("./devices.js").Device} Device */
 /** @typedef {import("./devices.js").Part} Part */
-/** @typedef {{name: string, label: string, act: () => void}} Move */
 
 /** The description of a part that stands for its device. @type {(device: Device, part: Part) => import("./values.js").About} */
 export const described = (device, part) => ({ ...about(part.path), name: device.name, area: device.room });
 
-/**
- * Up, stop and down, with whichever parts the blind has.
- * @param {Device} device
- * @returns {Move[]}
- */
-export function movesOf(device) {
-  const [position, move, stop] = ["position", "move", "stop"].map((name) => partOf(device, name)).map((part) => (part && about(part.path).writes ? part : undefined));
-  const [up, down] = isDoor(device) ? [t("Open"), t("Close")] : [t("Up"), t("Down")];
-  const moves = [
-    { name: "up", label: up, part: move ?? position, value: move ? false : 100 },
-    { name: "stop", label: t("Stop"), part: stop, value: true },
-    { name: "down", label: down, part: move ?? position, value: move ? true : 0 },
-  ];
-  return moves.flatMap(({ name, label, part, value }) => (part ? [{ name, label, act: () => void command(part.path, described(device, part), value) }] : []));
-}
-
-/** A tap stops a blind, or sends it to its other end. A door is too heavy for a stray tap. @param {Device} device */
+/** @param {Device} device */
 function blindTap(device) {
-  const position = freshValue(device.main);
-  if (typeof position !== "number" || about(device.main.path).letsIn) return nothing;
-  const direction = position > 0 ? "down" : "up";
-  const move = movesOf(device).find(({ name }) => name === (movementOf(device) ? "stop" : direction));
+  const move = moveOnTap(device);
   return move ? html`<button aria-label="${move.label}: ${device.name}" @click=${move.act}></button>` : nothing;
 }
 
@@ -68,22 +63,35 @@ function noteOn(device, quality) {
  */
 export function tile(device, isLoaded, { remark, neighbours = [] } = {}) {
   const main = statePart(device);
-  const { quality, reason } = verdictOn(main, isLoaded);
+  const quality = isOfStoppedAgent(main.path) ? "lost" : verdictOn(main, isLoaded).quality;
   const isJudged = !!live.judged(main.path) || (isLoaded && !live.preview.size);
   const isOn = isActive(device);
-  const colour = isOn && ALARMS.includes(main.kind) ? "bad" : lookOf(device.type === "light" ? "light" : main.kind).colour;
+  const colour =
+    isOn && ALARMS.includes(main.kind) ? "bad" : lookOf(device.type === "light" ? "light" : main.kind).colour;
   const tap = isLoaded ? tapOf(device) : nothing;
   const note = noteOn(device, quality);
   const ofRoom = lacksThermometer(device) ? roomTemperature(device, neighbours).text : "";
-  const words = [...stateWords(device), ofRoom].filter(Boolean).slice(0, note ? 1 : undefined);
-  const next = remark ?? device.parts.map((part) => nextOf(part.path)).find(Boolean);
+  const words = [isMovable(device) && inferredMovement(device), ...stateWords(device), ofRoom]
+    .filter(Boolean)
+    .slice(0, note ? 1 : undefined);
+  const hold = holdOn(shownParts(device));
+  const next = remark ?? (hold ? "" : device.parts.map((part) => nextOf(part.path)).find(Boolean));
   const isMeasured = typeof freshValue(main) === "number" && main.kind !== "cover";
   const classes = { tile: true, device: true, [quality]: true, on: isOn, measured: isMeasured, taps: tap !== nothing };
-  return html`<li class=${classMap(classes)} data-colour=${colour} data-device=${device.path} data-quality=${isJudged ? quality : nothing} title=${reason || nothing}>
+  return html`<li
+    class=${classMap(classes)}
+    data-colour=${colour}
+    data-device=${device.path}
+    data-quality=${isJudged ? quality : nothing}
+    title=${(quality !== "fresh" && reasonAt(main.path)) || nothing}
+  >
     <span class="symbol">${deviceIcon(device.icon, isOn)}</span>
     <div>
       <p class="name">${device.name}</p>
-      <p class="status">${words.map((phrase) => html`<span>${phrase}</span> `)}${note ? html`<span class="note">${note}</span>` : nothing}</p>
+      <p class="status">
+        ${words.map((phrase) => html`<span>${phrase}</span> `)}${note ? html`<span class="note">${note}</span>` : nothing}
+      </p>
+      ${hold ? html`<p class="next held">${icon("lock")}${hold}</p>` : nothing}
       ${next ? html`<p class="next">${next}</p>` : nothing}
     </div>
     ${tap}
@@ -99,7 +107,15 @@ export function sceneButtons(device) {
   return device.parts.filter(isScene).map((part) => {
     const what = { ...about(part.path), name: part.path === device.path ? device.name : part.label, area: device.room };
     const button = (/** @type {string} */ label, /** @type {any} */ value) =>
-      html`<button ?disabled=${!what.writes} aria-pressed=${value === true ? nothing : value === live.get(part.path)?.value} @click=${() => command(part.path, what, value)}>${icon("play")}${label}</button>`;
-    return part.kind === "choice" ? what.options.map((option) => button(title([option]), option)) : button(what.name, true);
+      html`<button
+        ?disabled=${!what.writes}
+        aria-pressed=${value === true ? nothing : value === live.get(part.path)?.value}
+        @click=${() => command(part.path, what, value)}
+      >
+        ${icon("play")}${label}
+      </button>`;
+    return part.kind === "choice"
+      ? what.options.map((option) => button(title([option]), option))
+      : button(what.name, true);
   });
 }

@@ -42,7 +42,7 @@ export async function understand(text, target) {
     ...field,
   };
   const answer = await ask("typed", { method: "POST", body, exact: isExact, isReading: true }).catch((error) => {
-    throw label && error instanceof ApiError ? new Refusal(`${label}: ${reasonFor(error)}`) : error;
+    throw label && error instanceof ApiError ? new Refusal(`${label}: ${reasonFor(error)}`, { cause: error }) : error;
   });
   if (answer.choices && isQuiet) throw new Cancelled();
   return answer.choices ? understand(await choose(text, answer.choices), target) : answer.value;

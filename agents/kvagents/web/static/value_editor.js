@@ -1,7 +1,7 @@
 // The editor on a value's page. The value keeps its type, unless the user chooses another.
 
 import { read } from "./api.js";
-import { write } from "./edits.js";
+import { saveDraft, write } from "./edits.js";
 import { changed, focusSoon } from "./live.js";
 import { Saving, attempt } from "./saving.js";
 import { understand } from "./typed.js";
@@ -85,12 +85,14 @@ export class ValueEditor {
     const { text, type, dots } = this.#draft;
     const isSaved = await this.#saving.run(async () => {
       const value = await understand(text, { path, type, isExact: true });
-      await write([{ path, value, expect: dots }], t("Changed {name}.", about(path)), { toast: t("Saved.") });
+      const save = () =>
+        write([{ path, value, expect: dots }], t("Changed {name}.", about(path)), { toast: t("Saved.") });
+      await saveDraft(path, save, (entry) => this.#give({ dots: entry.dots }));
     });
     if (isSaved) this.close();
   }
 
-  /** @param {Partial<{text: string, type: Type}>} change */
+  /** @param {Partial<{text: string, type: Type, dots: string[]}>} change */
   #give(change) {
     if (!this.#draft) return;
     const { text, type, dots } = Object.assign(this.#draft, change);

@@ -305,8 +305,14 @@ export const judge = (path) => verdict(path).quality;
 /** @param {string} agent */
 const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
 
-/** True for a point whose entry is disabled in its agent. @param {string} path */
-export const isDisabled = (path) => /^it is disabled in the agent/.test(live.judged(path)?.reason ?? "");
+/** True for a point whose whole agent is disabled. Its device is still there, but out of contact. @param {string} path */
+export function isOfStoppedAgent(path) {
+  const agent = live.described(path)?.source?.agent;
+  return !!agent && !!live.house.rows.get(`@.status.agent.${agentPath(agent)}`)?.status?.disabled;
+}
+
+/** True for a point whose own entry, or that of its device, is disabled. @param {string} path */
+export const isDisabled = (path) => /^it is disabled in the agent/.test(live.judged(path)?.reason ?? "") && !isOfStoppedAgent(path);
 
 /**
  * Return the paths of a point's command, and of the record of its outcome.

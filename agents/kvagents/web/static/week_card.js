@@ -1,7 +1,7 @@
 // The week on a device's page: its grid, saving it, an absence, and the first week of a device that has none.
 
 import { ask, condition, place } from "./api.js";
-import { call, offerUndo } from "./edits.js";
+import { call, offerUndo, saveDraft } from "./edits.js";
 import { focusSoon, live } from "./live.js";
 import { entered, icon, lookOf } from "./parts.js";
 import { Refusal, form, perform } from "./saving.js";
@@ -84,7 +84,8 @@ export class WeekCard {
   }
 
   async #save() {
-    await this.#put(this.#grid.slots, live.get(this.#path)?.week?.away, this.#dots ?? []);
+    const put = () => this.#put(this.#grid.slots, live.get(this.#path)?.week?.away, this.#dots ?? []);
+    await saveDraft(this.#path, put, ({ dots }) => (this.#dots = dots));
     this.#grid.isEdited = this.#isNew = false;
     focusSoon(".day-name[aria-pressed=true]");
   }

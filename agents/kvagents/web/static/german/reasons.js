@@ -83,10 +83,10 @@ export default {
   "the rule is empty": "Die Regel ist leer",
   // Commands that were not carried out
   "the safety rule {rule} holds it": "die Sicherheitsregel {rule} hält es fest",
-  "it is held by {name}": "{name} hält es fest",
+  "it is held by {who}": "{who} hält es fest",
   "it is held by hand": "es wird von Hand gehalten",
   "it was changed at the device": "es wurde am Gerät geändert",
-  "a command by {name} has replaced it": "ein Befehl von {name} hat ihn ersetzt",
+  "a command by {who} has replaced it": "{who} hat einen neueren Befehl gegeben",
   "a later command had replaced it": "ein späterer Befehl hatte ihn ersetzt",
   "held members were left out": "gehaltene Geräte wurden ausgelassen",
   "the device does not confirm {value}": "das Gerät bestätigt {value} nicht",
@@ -109,4 +109,37 @@ export default {
   "expected a time of day such as 06:30, not {value}": "Erwartet wird eine Uhrzeit wie 06:30, nicht {value}",
   "{name} follows a week already; change that one, or switch on or delete its rule":
     "{name} folgt schon einem Wochenplan. Diesen ändern, oder seine Regel einschalten oder löschen",
+  "the agent {agent} does not answer": "Der Agent {agent} antwortet nicht",
+  "this agent does not know the call {value}": "Dieser Agent ist zu alt für {value}",
+  "the inv agent is not running; start it with: {command}":
+    "Der Agent inv läuft nicht. So wird er gestartet: {command}",
+  "{path} exists already, and is not a person of the inv agent: choose another name":
+    "{path} gibt es schon, und es ist keine Person. Bitte einen anderen Namen wählen",
+  "only operators may do this": "Das darf nur ein Admin",
+  "this is your last login; invite another of your devices first":
+    "Das ist die letzte eigene Anmeldung. Zuerst ein weiteres eigenes Gerät einladen",
+  "{name} is the name of a group; choose another name":
+    "{name} ist der Name einer Gruppe. Bitte einen anderen Namen wählen",
+  "{name} is the name of a host; choose another name":
+    "{name} ist der Name eines Rechners. Bitte einen anderen Namen wählen",
+  "{name} is the account of a gateway, an agent or another program; choose another name":
+    "{name} ist das Konto eines Programms. Bitte einen anderen Namen wählen",
+  "there is a user {name} already; invite them by that spelling, or choose another name":
+    "{name} gibt es schon. Diese Schreibweise benutzen, oder einen anderen Namen wählen",
+  "the visit of {name} has ended; give it rooms and a new end":
+    "Der Besuch von {name} ist vorbei. Bitte Räume und ein neues Ende angeben",
+  "the end of the visit has passed": "Das Ende des Besuchs ist schon vorbei",
+  "{name} had no rights left, so the earlier links no longer work":
+    "{name} hatte keine Rechte mehr, daher gelten die früheren Links nicht mehr",
+  "the channel has not started; the inbox may say why":
+    "Der Kanal ist nicht gestartet. Der Grund steht vielleicht unter Meldungen",
+  "the server was not responding, so this was not carried out; try again":
+    "Der Server hat nicht geantwortet, daher wurde nichts ausgeführt. Bitte noch einmal versuchen",
+  "more than {count} writes a second; a batch counts as one":
+    "Mehr als {count} Änderungen in einer Sekunde. Bitte gleich noch einmal versuchen",
+  "its configuration has a mistake": "seine Konfiguration hat einen Fehler",
+  "waiting for the device after a takeover; its last value still counts":
+    "nach einer Übernahme steht das Gerät noch aus; sein letzter Wert gilt weiter",
+  "the device reports something that is not a valid value": "das Gerät meldet keinen gültigen Wert",
+  "the device says that the value is not available": "das Gerät meldet, dass der Wert nicht verfügbar ist",
 };

@@ -1,7 +1,9 @@
 // The Agents page: status, values, and configuration forms generated from schemas.
 
-import { deletion, edit as editHouse } from "../edits.js";
+import { agentControls, isSwitchedOff } from "../agent_controls.js";
+import { deletion, edit as editHouse, saveDraft } from "../edits.js";
 import { attributesOf, field } from "../form.js";
+import { originalOf } from "../saving.js";
 
 const STATUS = "@.status.agent.";
 /** The number of attributes that the editor shows before it is expanded. */
@@ -17,6 +19,9 @@ const FIRST = /** @type {Record<string, string[][]>} */ ({
   gpio: [["chip", "dest"], ["line", "mode", "kind", "dest", "state", "src"]],
   mqtt: [["dest"], ["topic", "field", "kind", "dest", "command_topic", "src"]],
 });
+
+/** Servers take their settings from the command line. @param {string} agent */
+const isServer = (agent) => /^(web|broker)\//.test(agent);
 
 /** @typedef {import("../form.js").State & {path: string, dots: string[], name: string, json: string | null, keys: string[], isEdited?: boolean}} Draft */
 
@@ -166,7 +171,8 @@ export default function agents(kv) {
         throw new changes.Cancelled();
       }
       const ifTaken = mine.dots.length ? undefined : t("{name} exists already.", { name: path });
-      await changes.write([{ path, value, expect: mine.dots }], t("Changed {name}.", { name: path }), { toast: t("Saved."), ifTaken });
+      const write = () => changes.write([{ path, value, expect: mine.dots }], t("Changed {name}.", { name: path }), { toast: t("Saved."), ifTaken });
+      await saveDraft(path, write, ({ dots }) => (mine.dots = dots));
     });
     if (isSaved && draft === mine) draft = null;
     if (isSaved) await loadWarnings(path);
@@ -206,15 +212,21 @@ export default function agents(kv) {
 
   // -- drawing ---------------------------------------------------------------------------------------------------
 
+  /** @param {string} agent @param {{state?: string} | undefined} status */
+  function stateInWords(agent, status) {
+    if (isSwitchedOff(rootOf(agent))) return t("disabled");
+    return status ? t(status.state ?? "unknown") : t("not running");
+  }
+
   function list() {
     const found = all();
     if (!found.length) return parts.empty("agents", t("No agents yet"), html`<p>${t("An agent connects devices. It appears here once it is configured.")}</p>`);
     return html`<nav aria-label=${t("Agents")}><ul class="list">
       ${found.map(([agent, status]) => {
-        const state = status?.state ?? "unknown";
+        const state = isSwitchedOff(rootOf(agent)) ? "stopped" : (status?.state ?? "unknown");
         return html`<li><a href="#/agents/${encodeURIComponent(agent)}" aria-current=${agent === chosen ? "true" : nothing}>
           <span class="dot ${state}"></span><span class="fill">${agent}</span>
-          ${status?.errors ? html`<span class="badge">${status.errors}<span class="hidden-text"> ${t("Errors")}</span></span>` : html`<span class="quiet small">${status ? t(state) : t("not running")}</span>`}
+          ${status?.errors ? html`<span class="badge">${status.errors}<span class="hidden-text"> ${t("Errors")}</span></span>` : html`<span class="quiet small">${stateInWords(agent, status)}</span>`}
         </a></li>`;
       })}
     </ul></nav>`;
@@ -225,7 +237,7 @@ export default function agents(kv) {
     const status = all().find(([name]) => name === agent || name.startsWith(`${agent}/`))?.[1];
     const errors = values.openErrors().filter((error) => error.value.subsystem === agent);
     const facts = [
-      [t("State"), status ? t(status.state ?? "unknown") : t("not running")],
+      [t("State"), stateInWords(agent, status)],
       [t("Since"), status?.since && values.when(values.plain(status.since))],
       [t("Host"), status?.host],
       [t("Package"), status?.package && `${status.package} ${status.version ?? ""}`],
@@ -237,9 +249,10 @@ export default function agents(kv) {
     followLog(answers ? status.agent : "");
     return html`<div class="stack">
       <section class="card"><h2>${agent}</h2><dl class="figures">${facts.map(([name, fact]) => (fact ? html`<div><dt>${name}</dt><dd>${fact}</dd></div>` : nothing))}</dl>
-        ${status ? nothing : html`<p class="quiet">${t("Start it on the host with the devices. Once it is configured, this command shows how:")} <code>kv doctor</code></p>`}
+        ${isServer(agent) ? nothing : agentControls(status?.agent ?? agent, rootOf(agent), status?.state === "running")}
+        ${status?.state === "running" ? nothing : html`<p class="quiet">${t("Start it on the host with the devices. Once it is configured, this command shows how:")} <code>kv doctor</code></p>`}
       </section>
-      ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${error.value.message}</h3><p class="quiet small">${values.plain(error.value.path)}</p></div></div>`)}</section>` : nothing}
+      ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${kv.language === "en" ? error.value.message : values.headline(error)}</h3><p class="quiet small">${values.plain(error.value.path)}</p>${kv.language === "en" ? nothing : originalOf({ text: "", original: error.value.message })}</div></div>`)}</section>` : nothing}
       ${warnings.map((text) => html`<p class="notice" role="status" lang="en">${text}</p>`)}
       ${draft ? editor(draft) : configuration(agent)} ${log?.rows ? drawLog(log) : recent(agent)}
       ${written.length
@@ -280,7 +293,7 @@ export default function agents(kv) {
 
   /** @param {string} agent */
   function configuration(agent) {
-    if (/^(web|broker)\//.test(agent)) return nothing; // servers take their settings from the command line
+    if (isServer(agent)) return nothing;
     const rows = entries(agent);
     const root = rootOf(agent);
     return html`<section class="card">

@@ -1,6 +1,8 @@
 // Tiles that users arrange. A board is one entry, so it is the same on all hosts and kv undo works.
 // Until the first board is saved, the rooms take its place.
 
+import { restore, saveDraft } from "../edits.js";
+import { inPlainWords } from "../refusals.js";
 import rooms, { plainValues } from "./rooms.js";
 
 const BOARDS = "web.board";
@@ -99,7 +101,8 @@ export default function board(kv) {
     if (!draft) return;
     const value = { title: stored()?.title ?? title(name), tiles: draft };
     const isNew = !live.get(entry());
-    if (!(await changes.edit([{ path: entry(), value, expect: edited }], t("Dashboard saved.")))) return;
+    const write = () => changes.write([{ path: entry(), value, expect: edited }], t("Dashboard saved."));
+    if (!(await changes.perform(entry(), () => saveDraft(entry(), write, ({ dots }) => (edited = dots))))) return;
     draft = null;
     if (!isNew) return;
     const isKept = await api.ask("entries", { query: { path: "@.history.web" } }).then(({ rows }) => rows.length, () => 1);
@@ -109,9 +112,12 @@ export default function board(kv) {
 
   const undo = () =>
     changes.perform(entry(), async () => {
-      await api.ask(`undo/${api.place(entry())}`, { method: "POST", body: {} });
+      const { current, past } = await api.ask(`history/${api.place(entry())}`, { query: { limit: 2 } });
+      if (!past.length) throw new changes.Refusal(t("No earlier version has been kept."));
+      const expect = current.map((/** @type {{dot: string}} */ version) => version.dot);
+      const text = t("Restored the previous dashboard.");
+      await restore({ path: entry(), expect, to: past[0].deleted ? undefined : past[0].dot }, text, text);
       draft = null;
-      parts.say(t("Restored the previous dashboard."));
     });
 
   /**
@@ -237,7 +243,7 @@ export default function board(kv) {
       if (isLoaded()) byRoom.close();
       const shown = tiles();
       const problem = boards?.problem ?? watch?.problem;
-      return html`${head()} ${problem ? html`<p class="notice offline" role="alert">${problem.detail}</p>` : nothing}
+      return html`${head()} ${problem ? html`<p class="notice offline" role="alert">${inPlainWords(problem)}</p>` : nothing}
         ${draft
           ? html`<form class="page-head" @submit=${add}>
               <input id="add-tile" class="mono" list="known" aria-label=${t("Path of a value to add")} placeholder="home.attic.temp" .value=${kv.bound(adding)} @input=${(/** @type {any} */ event) => (adding = event.target.value)} />

@@ -127,7 +127,7 @@ export default function inbox(kv) {
           </p>`)}
         ${known ? html`<p class="small">${known.author}: ${known.comment || t("acknowledged")}</p>` : nothing}
       </div>
-      <div class="actions">${explanation ? mendingLink(explanation) : nothing}${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
+      <div class="actions">${explanation ? mendingLink(explanation) : nothing}${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${values.headline(error)}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
     </div>`;
   }
 

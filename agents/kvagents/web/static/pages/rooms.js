@@ -1,7 +1,9 @@
 // The house by room, with one tile for each device. Only the tiles near the screen are drawn, and a few more are watched.
 
 import { House, ROOM_ORDER, onHomeScreen, roomsOf } from "../devices.js";
+import { recordPaths } from "../holds.js";
 import { Overview, summarised, summary } from "../overview.js";
+import { inPlainWords } from "../refusals.js";
 import { orReload } from "../reloading.js";
 import { mayMakeRules } from "../session.js";
 import { isScene, shownParts } from "../states.js";
@@ -52,6 +54,8 @@ export default function rooms(kv) {
   /** The watch of the shown values, and the one that will replace it once it is complete. @type {import("../live.js").Watch[]} */
   let watches = [];
   let covered = new Set();
+  /** @type {Device[]} */
+  let hidden = [];
   /** @type {Set<string>} */
   const near = new Set();
   /** @type {Map<string, number>} */
@@ -89,7 +93,8 @@ export default function rooms(kv) {
     const order = live.get(ROOM_ORDER);
     if (devices === layout.devices && filter === layout.filter && order === layout.order) return;
     const fits = (/** @type {Device} */ device) => filter.split(/\s+/).every((word) => `${device.name} ${device.room} ${device.path}`.toLowerCase().includes(word));
-    const shown = onHomeScreen(devices).filter((device) => !filter || fits(device));
+    hidden = devices.filter((device) => device.isEveryday && device.isHidden);
+    const shown = filter ? [...new Set([...onHomeScreen(devices), ...hidden])].filter(fits) : onHomeScreen(devices).filter((device) => !device.isHidden);
     // The overview has the people.
     const found = roomsOf(shown.filter((device) => device.type !== "person" || device.room || filter));
     layout = { devices, filter, order, blocks: found.flatMap((room) => blocksOf(room, found.length)), count: shown.length };
@@ -131,10 +136,11 @@ export default function rooms(kv) {
     return layout.blocks.slice(Math.max(0, drawn.indexOf(true) - AHEAD), drawn.lastIndexOf(true) + 1 + AHEAD);
   }
 
-  /** The patterns of some parts, and of the weeks that they follow. @param {import("../devices.js").Part[]} wanted */
+  /** The patterns of some parts, of the weeks that they follow, and of the records with their holds. @param {import("../devices.js").Part[]} wanted */
   function patternsOf(wanted) {
     const weeks = wanted.flatMap((part) => live.judged(part.path)?.follows ?? []);
-    return [...new Set([...wanted.map((part) => part.path), ...weeks].map(paths.pattern))];
+    const records = wanted.flatMap((part) => recordPaths(part.source));
+    return [...new Set([...wanted.map((part) => part.path), ...weeks, ...records].map(paths.pattern))];
   }
 
   /** @param {IntersectionObserverEntry[]} entries */
@@ -187,12 +193,22 @@ export default function rooms(kv) {
     return html`<p><button class="plain" @click=${async () => (await placing())?.orderRooms(names)}>${t("Order of rooms")}</button></p>`;
   }
 
+  function hiddenList() {
+    if (!hidden.length || layout.filter) return nothing;
+    const item = (/** @type {Device} */ device) => {
+      const show = async () => (await placing())?.showDevice(device);
+      return html`<div class="item plain"><p><a href=${parts.href(device.main.path)}>${device.name}</a> <span class="quiet">${device.room}</span></p>
+        ${kv.may("write", `@.about.${device.path}`) ? html`<div class="actions"><button aria-label="${t("Show again")}: ${device.name}" @click=${show}>${t("Show again")}</button></div>` : nothing}</div>`;
+    };
+    return html`<details class="hidden-devices"><summary>${t("Hidden devices")}</summary><div class="card">${hidden.slice(0, FEW).map(item)}</div></details>`;
+  }
+
   function allRooms() {
     const width = innerWidth;
     const thisFrame = Symbol();
     /** A block without tiles stays as it is. @type {(block: Block, at: number) => unknown} */
     const draw = (block, at) => guard([block, width, isDrawn(block, at) && thisFrame], () => drawBlock(block, at));
-    return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, draw)}</div>${orderer()}`;
+    return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, draw)}</div>${orderer()}${hiddenList()}`;
   }
 
   function cards() {
@@ -206,8 +222,8 @@ export default function rooms(kv) {
     if (house.isPreviewed && watches.every((watch) => watch.isComplete || watch.problem)) house.loadAll();
     if (house.isComplete) house.endPreview();
     const problem = house.problem ?? watches[0]?.problem;
-    if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
-    if (layout.count || !house.isComplete || !hasLooked || house.isChanging) return html`${layout.filter ? nothing : overview.draw()}${overview.listed ? nothing : allRooms()}`;
+    if (problem) return html`<p class="notice offline" role="alert">${inPlainWords(problem)}</p>`;
+    if (layout.count || (hidden.length && !layout.filter) || !house.isComplete || !hasLooked || house.isChanging) return html`${layout.filter ? nothing : overview.draw()}${overview.listed ? nothing : allRooms()}`;
     if (layout.filter) return parts.empty("search", t("Nothing found"), html`<p><a href="#/tree">${t("Search all values")}</a></p>`);
     return parts.empty("board", t("Nothing to show yet"), html`<p>${t("Devices appear here as soon as an agent reports them.")}</p>`);
   }

@@ -12,7 +12,9 @@ import { LOW_BATTERY, SILENT, batteryOf, patternsFor } from "../overview.js";
 import { askPlace, entryAt, pathFor } from "../placing.js";
 import presence from "../presence.js";
 import { loginsInWords, lossesOf, otherWays, rightsOf } from "../access.js";
+import { reasonAt } from "../refusals.js";
 import { changeRole, revoke, roleFields, roleInWords } from "../roles.js";
+import { inOwnWords } from "../saving.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 
@@ -76,7 +78,7 @@ export default function setup(kv) {
     const item = (/** @type {any} */ one) => html`<div class="item plain">
       <div><h3>${one.name}</h3><p class="quiet small">${[one.maker, one.model, one.area].filter(Boolean).join(", ")}</p></div>
       ${one.refused
-        ? html`<p class="notice">${one.refused}</p>`
+        ? html`<div class="notice">${inOwnWords(one.refused, t("It cannot be adopted."))}</div>`
         : html`<div class="actions"><button class="main" aria-label=${t("Adopt {name}", { name: one.name })} @click=${() => adopt(one)}>${t("Adopt")}</button></div>`}
     </div>`;
     return html`<section class="card">
@@ -103,13 +105,13 @@ export default function setup(kv) {
     follow(house.devices);
     if (followed.paths.size && !readings.isComplete) return nothing;
     const rated = house.devices.map((device) => {
-      const { quality, reason } = values.verdict(device.main.path);
+      const quality = values.judge(device.main.path);
       const level = live.get(batteryOf(device)?.path ?? "")?.value;
-      return { device, quality, reason, isDead: SILENT.includes(quality), level: typeof level === "number" ? level : Infinity };
+      return { device, quality, isDead: SILENT.includes(quality), level: typeof level === "number" ? level : Infinity };
     });
     const listed = rated.filter((one) => one.isDead || one.level < Infinity).sort((a, b) => Number(b.isDead) - Number(a.isDead) || a.level - b.level || 0);
-    const item = (/** @type {(typeof rated)[0]} */ { device, quality, reason, isDead, level }) => html`<li><a href=${parts.href(device.main.path)}>
-      <span class="fill"><b>${device.name}</b> <span class="quiet">${device.room}</span>${isDead ? html`<span class="quiet small address">${reason}</span>` : nothing}</span>
+    const item = (/** @type {(typeof rated)[0]} */ { device, quality, isDead, level }) => html`<li><a href=${parts.href(device.main.path)}>
+      <span class="fill"><b>${device.name}</b> <span class="quiet">${device.room}</span>${isDead ? html`<span class="quiet small address">${reasonAt(device.main.path)}</span>` : nothing}</span>
       ${isDead ? html`<span class="tag bad">${parts.trouble(quality, live.get(device.main.path))}</span>` : nothing}
       ${level < Infinity ? html`<span class="tag ${level < LOW_BATTERY ? "warn" : ""}">${parts.icon("battery")}${values.number(level, 0)} %</span>` : nothing}
     </a></li>`;
@@ -162,7 +164,7 @@ export default function setup(kv) {
       <p class="small"><input class="mono link" readonly aria-label=${t("Link")} .value=${made.link} /></p>
       ${LOCAL.test(made.link) ? html`<p class="notice">${onlyHere()}</p>` : nothing}
       <p>${t("Anyone who scans this code is logged in as {name}, until you revoke it.", { name: made.user })}</p>
-      ${made.warnings.map((/** @type {string} */ line) => html`<p class="notice">${line}</p>`)}`;
+      ${made.warnings.map((/** @type {string} */ line) => html`<div class="notice">${inOwnWords(line, t("There is a warning."))}</div>`)}`;
     await parts.confirm(t("Invite {name}", { name: made.user }), code, t("Done"), false, false);
   }
 
@@ -210,7 +212,7 @@ export default function setup(kv) {
     </div>`;
     return html`<section class="card">
       <h2>${t("People")}<span class="fill"></span><button @click=${() => invite()}>${parts.icon("add")}${t("Invite someone")}</button></h2>
-      ${phoneAccess()}${remains.map((line) => html`<p class="notice" role="status">${line}</p>`)}
+      ${phoneAccess()}${remains.map((line) => html`<div class="notice" role="status">${inOwnWords(line, t("There is a warning."))}</div>`)}
       ${users.length ? users.map(item) : html`<p class="quiet">${t("There are no users yet, so only browsers on this computer can open these pages.")}</p>`}
     </section>`;
   }

@@ -1,6 +1,7 @@
 // All values as a live tree.
 
 import { Branches } from "../branches.js";
+import { inPlainWords } from "../refusals.js";
 import { Rows } from "../rows.js";
 
 /** @typedef {import("../branches.js").Branch} Branch */
@@ -192,7 +193,7 @@ export default function tree(kv) {
       search();
       const list = branches.list();
       const problem = [...levels.values(), isLarge ? null : watch].find((one) => one?.problem)?.problem;
-      return html`${problem ? html`<p class="notice offline" role="alert">${problem.detail}</p>` : nothing}${head()}
+      return html`${problem ? html`<p class="notice offline" role="alert">${inPlainWords(problem)}</p>` : nothing}${head()}
         ${list.length || !watch?.isComplete
           ? nothing
           : parts.empty("tree", branches.filter ? t("Nothing matches “{text}”", { text: branches.filter }) : t("No values yet"), html`<p>${t("Agents write values here, and so does this command:")} <code>kv set home.attic.temp 21.5</code></p>`)}

@@ -1,5 +1,7 @@
 // One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
+import { movesOf } from "../blinds.js";
+import { who } from "../cause_words.js";
 import { House, deviceOf, partOf } from "../devices.js";
 import { largeControl, levelsOf } from "../dial.js";
 import { deletion, edit as editHouse, restore } from "../edits.js";
@@ -7,10 +9,11 @@ import { isHelper, removeHelper, tieRemote } from "../helpers.js";
 import { HistoryCard } from "../history.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
+import { inPlainWords, reasonAt, wordingOf } from "../refusals.js";
+import { originalOf } from "../saving.js";
 import { mayMakeRules } from "../session.js";
 import { isActive, isDoor, isMovable, lacksThermometer, qualityAge, roomTemperature, sirenWords, stateWords, timeLeft } from "../states.js";
 import { Story, holder } from "../story.js";
-import { movesOf } from "../tiles.js";
 import { ValueEditor } from "../value_editor.js";
 import { nextOf } from "../week.js";
 import { WeekCard } from "../week_card.js";
@@ -196,6 +199,13 @@ export default function value(kv) {
     return outcome.command;
   }
 
+  /** @param {{outcome: string, message?: string}} last */
+  function drawOutcome(last) {
+    const why = wordingOf(last.message ?? "");
+    const words = [t("Last command"), parts.outcomeInWords(last), why.original ? "" : why.text];
+    return html`<p class="quiet small outcome">${words.filter(Boolean).join(": ")}</p>${originalOf(why)}`;
+  }
+
   /** Reload the history when the value has changed. */
   function follow() {
     const row = live.get(path);
@@ -279,11 +289,11 @@ export default function value(kv) {
         ${isOfDoor || what.isSiren ? html`<span class="big words">${isOfDoor ? values.title([stateWords(device)[0] ?? "–"].map(paths.escape)) : sirenWords(row)}</span>` : parts.big(row, what)}
         ${next ? html`<p class="next">${parts.icon("logbook")}${next}</p>` : nothing}
         <p class="quiet">
-          <span class="dot ${state}"></span> ${t(QUALITIES[state])}${qualityAge(path)}
+          <span class="dot ${state}"></span> ${t(QUALITIES[values.isOfStoppedAgent(path) ? "lost" : state])}${qualityAge(path)}
           ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
         </p>
-        ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reason}</p>`) : nothing}
-        ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${parts.outcomeInWords(last)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
+        ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reasonAt(path) || reason}</p>`) : nothing}
+        ${last ? drawOutcome(last) : nothing}
       </div>
       ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part, roomTemperature(device, house?.devices ?? []).text)) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what, story.held)}
@@ -306,7 +316,7 @@ export default function value(kv) {
               (one) => html`<tr>
                 <td>${one.deleted ? html`<span class="quiet">${t("deleted")}</span>` : values.withUnit(one, what)} ${one.isCurrent ? html`<span class="tag good">${t("now")}</span>` : nothing}</td>
                 <td>${values.when(one.time)}</td>
-                <td>${one.author}</td>
+                <td>${who(one.author)}</td>
                 <td>${one.node}</td>
                 <td class="quiet">${rows.filter((old) => old.replaced_by === one.dot).map((old) => (old.deleted ? t("deleted") : values.text(old, what))).join(", ") || "–"}</td>
                 <td class="quiet small">${seen(one.after)}</td>
@@ -345,7 +355,7 @@ export default function value(kv) {
   }
 
   function missing() {
-    if (watch?.problem) return parts.empty("alert", t("This path cannot be shown"), watch.problem.detail);
+    if (watch?.problem) return parts.empty("alert", t("This path cannot be shown"), inPlainWords(watch.problem));
     if (!kv.may("read", path)) return parts.empty("lock", t("You may not read this path"), nothing);
     return parts.empty("tree", watch?.isComplete ? t("No value here") : t("Loading"), html`<a href="#/tree/${encodeURIComponent(path)}">${t("Show the values below it")}</a>`);
   }
