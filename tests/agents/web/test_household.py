@@ -125,7 +125,7 @@ def test_a_meter_alone_fills_the_energy_page(tab, web):
     tab.press(button(page, "Price per kWh"))
     page.get_by_label("Price per kWh").fill("0,50")
     page.keyboard.press("Enter")
-    expect(page.get_by_role("row", name="From the grid")).to_contain_text(re.compile(r"2\.\d kWh\s*€1\.0\d"))
+    expect(page.get_by_role("row", name="From the grid")).to_contain_text(re.compile(r"2\.\d\d kWh\s*€1\.0\d"))
     tab.check("meter")
 
 
@@ -133,7 +133,8 @@ def test_a_plug_is_not_taken_for_the_grid(tab, web):
     washer = device("home.washer", {"switch": ("switch", True, "set"), "power": ("power", 1900)}, name="Washer")
     web.write(washer | {"web.energy": {"meter": False}})
     page = tab.open("#/energy")
-    expect(page.locator(".costs tbody tr")).to_have_text([re.compile("Meter.*3.4 kW"), re.compile("Washer.*1.9 kW")])
+    rows = [re.compile("Meter.*3.4 kW", re.S), re.compile("Washer.*1.9 kW", re.S)]
+    expect(page.locator(".costs tbody tr")).to_have_text(rows)
     expect(page.locator(".flow")).to_have_count(0)
     page.get_by_label("Which meter").select_option("home.cellar.meter.power")
     expect(page.locator(".flow")).to_contain_text(re.compile("Grid"))

@@ -59,9 +59,9 @@ def american(home: Family, owner: Visit) -> None:
 def choose(tab: Tab, title: str) -> None:
     page = tab.open("#/setup")
     with page.expect_event("load"):
-        page.get_by_label("Language and units", exact=True).select_option(label=title)
+        page.get_by_label("Language", exact=True).select_option(label=title)
     page.wait_for_function("() => window.kvnode?.kv.locale === 'en-US' && localStorage.locale")
-    expect(page.get_by_label("Language and units", exact=True)).to_have_value("en-US")
+    expect(page.get_by_label("Language", exact=True)).to_have_value("en-US")
     tab.check("locale")
 
 
