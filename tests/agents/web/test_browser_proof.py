@@ -330,15 +330,15 @@ def test_an_imported_series_is_plotted_without_a_current_value(chromium, node, w
         try:
             while not at_node(node, lambda kv: Past(kv).agents()):
                 assert agent.poll() is None
-            for days, span in ((20, "Month"), (800, "Decade")):
+            for days, span in ((20, "Last 31 days"), (800, "Last 10 years")):
                 rows = "".join(f"{int(time.time()) - (days - n) * 86_400},{n}\n" for n in range(10))
                 to = ("--to", f"plant.old{days}", "--node", node.address)
                 run_kv("series", "import", "-", *to, input=f"time,value\n{rows}")
                 page = tab.open(f"#/value/plant.old{days}")
-                expect(button(page, span)).to_have_attribute("aria-pressed", "true")
+                expect(page.locator(".period-steps")).to_contain_text(span)
                 expect(page.locator(".plot canvas")).to_be_visible()
             tab.check("imported")
-            with page.expect_response("**/series/plant?start=3653d"):
+            with page.expect_response("**/series/plant?period=3653d"):
                 tab.open("#/value/plant")
             tab.settle()
             expect(page.get_by_role("group", name="Time span")).to_have_count(0)

@@ -109,7 +109,7 @@ def test_a_hold_is_on_its_tile_and_all_off_says_that_it_ends_it(house, owner):
 
 
 @pytest.mark.parametrize(
-    "role", [("Eva",), ("Tom", "--child", "--no-entrances"), ("Kim", "--guest", "--room", "Den", "--until", "3d")]
+    "role", [("Eva",), ("Tom", "--child", "--no-entrances"), ("Kim", "--room", "Den", "--until", "3d")]
 )
 def test_each_role_sees_a_safety_hold_and_its_refusal_in_german(chromium, house, role):
     house.kv("set", "home.flood", "true")

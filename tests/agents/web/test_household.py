@@ -319,15 +319,17 @@ def test_typed_text_outlasts_a_move_of_its_form_and_the_late_answer_to_another(o
 def test_rules_are_sentences_and_computed_values_are_shown(tab, web):
     sensor = "Hall motion and climate sensor"
     sentences = {
-        f"While {sensor} detects no motion and ({sensor} temperature is below 19.5 °C or hour is at least 22).": {
+        f"While {sensor} detects no motion and ({sensor} temperature is below 19.5 °C or it is 22:00 or later).": {
             "while": "not motion and (temperature < 19.5 or hour >= 22)"
         },
-        f"While {sensor} humidity + 1 > 2 * limit or not away.": {"while": "humidity + 1 > 2 * limit or not away"},
-        "At 07:00 Mon\N{EN DASH}Fri or at sunset: set Living room blind to 40 %, wait 90 s, trigger home.scene.": {
+        f"While {sensor} humidity plus 1 % is above 2 times limit or away is off.": {
+            "while": "humidity + 1 > 2 * limit or not away"
+        },
+        "At 07:00 Mon\N{EN DASH}Fri or at sunset: set Living room blind to 40 %, wait 90 s, trigger scene.": {
             "at": ["07:00 mon-fri", "sunset"],
             "do": [{"home.living_room.blind.position": 40}, 90, {"event": {"home.scene": True}}],
         },
-        "When remote reports command toggle.": {"when": "remote", "match": {"command": "toggle"}},
+        "When remote reports command “toggle”.": {"when": "remote", "match": {"command": "toggle"}},
         "Every minute, if any battery is below 20 %: set Living room thermostat to 21 °C.": {
             "use": {"low": "names battery in home where value < 20"},
             "at": "every 1 min",
@@ -339,17 +341,17 @@ def test_rules_are_sentences_and_computed_values_are_shown(tab, web):
             "if": "value and (hour >= 22.5 or hour < 6) and day_of_week in ('sat', 'sun')",
             "do": {"home.lamp.light.switch": {"expr": "not home.lamp.light.switch"}},
         },
-        f"Keep dew equal to {sensor} temperature - 9.5.": {"compute": {"dew": "temperature - 9.5"}},
+        f"Keep dew equal to {sensor} temperature minus 9.5 °C.": {"compute": {"dew": "temperature - 9.5"}},
     }
-    web.write({f"agent.rules.words.r{n}": rule for n, rule in enumerate(sentences.values())})
-    web.write({"agent.rules.words": {"in": "home.pir"}, "home.pir.dew": 12})
+    web.write({f"agent.rules.words.r{n}": {"in": "home.pir"} | rule for n, rule in enumerate(sentences.values())})
+    web.write({"home.pir.dew": 12})
     web.write({"@.about.home.lamp": {"name": "Ceiling lamp", "area": "Study"}})
     page = tab.open("#/rules/words")
     for number, sentence in enumerate(sentences):
         expect(page.get_by_role("article", name=f"words.r{number}").locator(".rule-head + p")).to_have_text(sentence)
     expect(page.locator(".rules-of-room > h2")).to_have_text(["Hall", "Living room", "Study", "Whole house"])
     computed = page.get_by_role("article", name=f"words.r{len(sentences) - 1}")
-    expect(computed).to_contain_text("dew: 12")
+    expect(computed).to_contain_text("Dew: 12")
     expect(computed).not_to_contain_text("Has not run")
 
 
@@ -373,6 +375,7 @@ def test_a_rule_for_a_room_names_its_devices_and_the_editor_offers_no_diagnostic
     expect(page.get_by_label("Part").locator("option")).to_have_text(["Switch", "Brightness"])
     expect(page.locator("option", has_text="Linkquality")).to_have_count(0)
     button(page, "Cancel").click()
+    button(page.get_by_role("dialog"), "Discard").click()
 
 
 def test_a_safety_hold_is_named_and_offers_no_hold(tab, web):
@@ -446,8 +449,10 @@ def test_every_recipe_makes_a_valid_rule(tab, web):
     page = tab.open("#/rules")
     button(page, "New rule").click()
     page.get_by_label("Name").fill("trial")
-    for recipe in page.get_by_label("Recipe").locator("option").all_text_contents()[1:]:
+    for number, recipe in enumerate(page.get_by_label("Recipe").locator("option").all_text_contents()[1:]):
         page.get_by_label("Recipe").select_option(recipe)
+        if number:
+            button(page.get_by_role("dialog"), "Discard").click()
         tab.settle()
         for choice in page.locator("select.device").all():
             choice.select_option(index=1)
@@ -456,6 +461,8 @@ def test_every_recipe_makes_a_valid_rule(tab, web):
         with page.expect_response("**/rules.replay") as answer:
             button(page, "Try on last week").click()
         assert answer.value.ok, answer.value.text()
+    button(page, "Cancel").click()
+    button(page.get_by_role("dialog"), "Discard").click()
 
 
 def test_a_form_asks_first_for_what_a_point_needs(tab, web):
@@ -509,33 +516,15 @@ def test_a_page_that_wakes_is_not_live_until_the_server_has_answered(tab, web):
     expect(page.locator(".state")).to_contain_text("live")
 
 
-@pytest.mark.parametrize(
-    ("typed", "english", "german"),
-    [
-        ("21,5", 21.5, 21.5),
-        (" -0,125", -0.125, -0.125),
-        ("1,234", 1234, 1.234),
-        ("1.234", 1.234, 1234),
-        ("1.234,5", 1234.5, 1234.5),
-        ("1,234.5", 1234.5, 1234.5),
-        ("1 234,5", 1234.5, 1234.5),
-        ("1,2,3", None, None),
-        ("", None, None),
-    ],
-)
-def test_numbers_are_read_as_people_type_them(tab, typed, english, german):
-    found = tab.open("#/inbox").evaluate("text => [false, true].map((comma) => kvnode.kv.numberOf(text, comma))", typed)
-    assert found == [english, german]
-
-
 def test_a_german_browser_gets_german_words_and_numbers(chromium, tab, web):
     web.write({"home.target": 19.0, "@.about.home.target": {"kind": "setpoint"}})
     with new_tab(chromium, web.url, locale="de-DE") as german:
+        german.allow("400")
         page = german.open("#/value/home.target")
         button(page, "Bearbeiten").click()
         page.get_by_label("Wert").fill("warm")
         button(page, "Speichern").click()
-        expect(page.get_by_role("alert")).to_contain_text("keine Zahl")
+        expect(page.get_by_role("alert")).to_contain_text("Erwartet wird eine Zahl in °C")
         page.get_by_label("Wert").fill("21,5")
         button(page, "Speichern").click()
         web.wait_for("home.target", 21.5)

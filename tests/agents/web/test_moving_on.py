@@ -60,7 +60,7 @@ def test_after_a_dashboard_is_created(tab, web):
 
     create("attic")
     expect(tab.page).to_have_url(f"{tab.url}#//attic")
-    with leaving_before_the_answer(tab, "**/entries/web.board.cellar"):
+    with leaving_before_the_answer(tab, "**/edits"):
         create("cellar")
     assert web.read("web.board.cellar") == {"title": "cellar", "tiles": []}
 

@@ -30,11 +30,11 @@ KEY = base64.b64encode(bytes(range(32))).decode()
 def enter_the_key(house, tab):
     page = tab.page
     tab.allow("400")
+    tab.press(button(page, "Enter the key"))
     for key, answer in (("not a key", "not an ESPHome key"), (f' key: "{KEY}" ', "Saved.")):
-        tab.press(button(page, "Enter the key"))
         page.get_by_label("Encryption key").fill(key)
         page.keyboard.press("Enter")
-        expect(page.locator(".toasts")).to_contain_text(answer)
+        expect(page.locator(".refusal, .toast")).to_contain_text([answer])
     house.until("home.porch.level", 1)
     expect(button(page, "Enter the key")).to_have_count(0)
     for text in (page.content(), house.log, house.kv("dump"), house.kv("export", code=None)):

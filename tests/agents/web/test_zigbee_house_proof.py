@@ -90,7 +90,7 @@ def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
             lamp.report("genOnOff", onOff=0)
             house.until("home.lamp.light", False)
             why = house.kv("why", "home.lamp.light", "--at", at_three)
-            assert all(text in why for text in ("= true", "rules/house.night", "while home.window.door"))
+            assert all(text in why for text in ("= true", "the rule house.night", "while home.window.door"))
 
             with new_tab(chromium, house.url, viewport=PHONE) as tab:
                 page = tab.open(owners_link(house))

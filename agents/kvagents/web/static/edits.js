@@ -227,7 +227,3 @@ export function showRecentChanges() {
   });
   return new Dialog({ title: t("Recent changes"), body, no: t("Close") }).show();
 }
-
-/** @param {{writes: Writes}} edit */
-export const sendOrThrow = (edit) =>
-  send(edit).catch((error) => (error instanceof Cancelled ? undefined : Promise.reject(error)));

@@ -1,6 +1,7 @@
 // Forms from the JSON Schemas of agents: one field for each attribute, by its type.
 
 import { ApiError } from "./api.js";
+import { Cancelled } from "./saving.js";
 import { understand } from "./typed.js";
 import { editable, plain } from "./values.js";
 import { html, ifDefined, nothing } from "./vendor/lit.js";
@@ -94,9 +95,10 @@ async function meaningOf(typed, types) {
   const takesNumbers = !types.length || types.includes("number") || types.includes("integer");
   if (types.length && types.every((type) => type === "string")) return typed;
   try {
-    const value = await understand(typed, { type: takesNumbers ? "any" : "json", isExact: true });
-    return !takesNumbers && typeof value === "number" ? typed : value;
+    const value = await understand(typed, { type: "any", isExact: true, isQuiet: !takesNumbers });
+    return !takesNumbers && (typeof value === "number" || value?.rawJSON) ? typed : value;
   } catch (error) {
+    if (error instanceof Cancelled && !takesNumbers) return typed;
     if (error instanceof ApiError && error.code === "bad_value") return typed; // the agent's own check says what it expects
     throw error;
   }

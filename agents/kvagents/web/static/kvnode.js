@@ -4,7 +4,6 @@ import * as api from "./api.js";
 import * as downloads from "./download.js";
 import { call, deletion, edit, write } from "./edits.js";
 import { changed, focusSoon, live, poll } from "./live.js";
-import { numberOf } from "./number_of.js";
 import * as parts from "./parts.js";
 import * as paths from "./paths.js";
 import * as periods from "./period_choice.js";
@@ -30,7 +29,7 @@ import { language, locale, t } from "./words.js";
 /** The one path of every change; saving.js describes it. */
 const changes = { perform, form, Saving, understand, write, edit, call, deletion, mayDiscard, reasonFor, Refusal, Cancelled };
 
-export const kv = { api, changes, live, changed, parts, paths, periods, downloads, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon, t, language, locale, numberOf };
+export const kv = { api, changes, live, changed, parts, paths, periods, downloads, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon, t, language, locale };
 
 /** @typedef {typeof kv} Kv */
 

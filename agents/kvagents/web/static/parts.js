@@ -246,7 +246,7 @@ export function control(path, what, { isWide = false } = {}) {
   if (what.options.length) {
     return html`<select aria-label=${label} @change=${(/** @type {any} */ event) => give(event.target.value)}>
       ${what.options.includes(value) ? nothing : html`<option selected disabled>${text(row)}</option>`}
-      ${what.options.map((option) => html`<option .selected=${bound(option === value)} value=${option}>${option}</option>`)}
+      ${what.options.map((option) => html`<option .selected=${bound(option === value)} value=${option}>${what.kindName === "climate" ? t(option) : option}</option>`)}
     </select>`;
   }
   const field = (/** @type {string} */ type, /** @type {string} */ shown, /** @type {(typed: string) => any} */ read) =>

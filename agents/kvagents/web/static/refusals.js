@@ -10,8 +10,8 @@ import { language, reworded, t } from "./words.js";
 
 /** @typedef {{text: string, original?: string}} Wording `original` is the server's text, if `text` only stands in for it. */
 
-/** A rule as an author, an agent, or a path. */
-const INTERNAL = /(?<![\w“"/.@])(?:[a-z]+\/)?[\w@]+(?:\.[\w-]+)*/g;
+/** A word that may be a rule as an author, an agent, or a path. */
+const WORD = /[\p{L}\d_@](?:[\p{L}\d_@/.:-]*[\p{L}\d_])?/gu;
 /** Stand-ins for a text without a translation, by its error code. @type {Record<string, string>} */
 const IN_GENERAL = {
   denied: "You may not do this.",
@@ -34,8 +34,7 @@ function nameAt(path) {
 
 /** @param {string} word */
 function inEverydayWords(word) {
-  const [kind, name] = word.split("/");
-  if (name === "house") return kind;
+  if (/^[a-z]+\/house$/.test(word)) return word.split("/")[0];
   const called = word.includes(".") ? (ruleName(word) ?? nameAt(word)) : undefined;
   return called === undefined ? word : t("“{name}”", { name: called });
 }
@@ -43,7 +42,8 @@ function inEverydayWords(word) {
 /** @type {(gap: string, text: string) => string} */
 function fill(gap, text) {
   if (gap === "who") return who(text);
-  return gap === "value" || gap === "command" ? text : text.replace(INTERNAL, inEverydayWords);
+  if (gap === "rule" && !text.includes("/")) return inEverydayWords(`rules/${text}`);
+  return gap === "value" || gap === "command" ? text : text.replace(WORD, inEverydayWords);
 }
 
 /**

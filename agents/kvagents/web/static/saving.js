@@ -69,8 +69,19 @@ export async function attempt(act) {
   }
 }
 
-/** The keys of the changes that are under way. @type {Set<string>} */
-const running = new Set();
+/** The changes that are under way, by their key or their form. @type {Map<string | Saving, Promise<unknown>>} */
+const running = new Map();
+
+/** @param {string | Saving} key @param {() => Promise<unknown>} change */
+async function track(key, change) {
+  try {
+    running.set(key, change());
+    await running.get(key);
+  } finally {
+    running.delete(key);
+    changed();
+  }
+}
 
 /**
  * Make the change of a button, unless one with the same key is under way. Resolves to true if it was made.
@@ -79,13 +90,7 @@ const running = new Set();
  */
 export async function perform(key, change) {
   if (running.has(key)) return false;
-  running.add(key);
-  try {
-    return (await attempt(() => change().then(() => true))) ?? false;
-  } finally {
-    running.delete(key);
-    changed();
-  }
+  return (await attempt(() => track(key, change).then(() => true))) ?? false;
 }
 
 /** The saving of one form. */
@@ -102,7 +107,7 @@ export class Saving {
     this.isBusy = true;
     this.reset();
     try {
-      await change();
+      await track(this, change);
       return true;
     } catch (error) {
       ({ text: this.problem, original: this.#original } = wordingFor(error));
@@ -198,6 +203,10 @@ function askToDiscard() {
 
 /** Resolves to true if there is no unsaved input, or if the user gives it up. */
 export async function mayDiscard() {
+  if (hasDraft() && running.size) {
+    await Promise.allSettled(running.values()); // the draft may be on its way
+    await new Promise(requestAnimationFrame);
+  }
   if (!hasDraft()) return true;
   isGivenUp = await askToDiscard();
   return isGivenUp;

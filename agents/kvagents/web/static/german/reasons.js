@@ -142,4 +142,15 @@ export default {
     "nach einer Übernahme steht das Gerät noch aus; sein letzter Wert gilt weiter",
   "the device reports something that is not a valid value": "das Gerät meldet keinen gültigen Wert",
   "the device says that the value is not available": "das Gerät meldet, dass der Wert nicht verfügbar ist",
+  "{who} chose otherwise": "{who} hat anders entschieden",
+  "{who} has set another part of the device against it": "{who} hat einen anderen Teil des Geräts dagegen gestellt",
+  "the guard of {who} keeps it at {value}": "{who} hält es zum Schutz auf {value}",
+  "it was withdrawn before the device had answered": "der Befehl wurde zurückgezogen, bevor das Gerät geantwortet hat",
+  "its rule has ended": "seine Regel ist zu Ende",
+  "its host had lost the lead": "sein Rechner hatte die Führung verloren",
+  "this is a trial, so nothing was sent; see kv trial report":
+    "das ist ein Probelauf, daher wurde nichts gesendet; siehe kv trial report",
+  "an action cannot be held": "eine Aktion lässt sich nicht halten",
+  "the device does not take {value}, as the rule {rule} demands":
+    "das Gerät nimmt {value} nicht an, obwohl die Regel {rule} es verlangt",
 };

@@ -250,7 +250,7 @@ export default function agents(kv) {
     return html`<div class="stack">
       <section class="card"><h2>${agent}</h2><dl class="figures">${facts.map(([name, fact]) => (fact ? html`<div><dt>${name}</dt><dd>${fact}</dd></div>` : nothing))}</dl>
         ${isServer(agent) ? nothing : agentControls(status?.agent ?? agent, rootOf(agent), status?.state === "running")}
-        ${status?.state === "running" ? nothing : html`<p class="quiet">${t("Start it on the host with the devices. Once it is configured, this command shows how:")} <code>kv doctor</code></p>`}
+        ${status && !["stopped", "lost"].includes(status.state) ? nothing : html`<p class="quiet">${t("Start it on the host with the devices. Once it is configured, this command shows how:")} <code>kv doctor</code></p>`}
       </section>
       ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${kv.language === "en" ? error.value.message : values.headline(error)}</h3><p class="quiet small">${values.plain(error.value.path)}</p>${kv.language === "en" ? nothing : originalOf({ text: "", original: error.value.message })}</div></div>`)}</section>` : nothing}
       ${warnings.map((text) => html`<p class="notice" role="status" lang="en">${text}</p>`)}

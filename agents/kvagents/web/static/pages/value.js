@@ -385,7 +385,7 @@ export default function value(kv) {
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
         ${row || what.source || what.kind ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
-        ${editor.draw()} ${otherParts(device, true)} ${week.draw(path, device)} ${what.isGroup ? nothing : html`${story.why(path, what)} ${past.draw()} ${story.logbook(path, what, device)}`} ${usedBy(device)} ${otherParts(device, false)}
+        ${editor.draw()} ${otherParts(device, true)} ${week.draw(path, device)} ${story.why(path, what)} ${what.isGroup ? nothing : html`${past.draw()} ${story.logbook(path, what, device)}`} ${usedBy(device)} ${otherParts(device, false)}
         ${device && adopterOf(device)
           ? html`<div class="actions"><button @click=${() => replaceDevice(device)}>${t("Replace")}</button><button class="danger" @click=${() => removeDevice(device)}>${t("Remove")}</button></div>`
           : nothing}
