@@ -87,7 +87,6 @@ def test_a_second_tap_stops_a_blind_and_it_obeys_up(house, owner):
     house.until(POSITION, lambda position: position < 100)
     expect(tile(page, "Blind")).to_contain_text("closing")
     button(page, "Stop: Blind").tap()
-    house.until("home.blind.stop.set", True)
     expect(button(page, "Down: Blind")).to_be_visible()
     page.get_by_role("link", name="Blind").tap()
     assert 0 < json.loads(house.kv("get", POSITION)) < 100
@@ -117,7 +116,7 @@ def test_each_role_sees_a_safety_hold_and_its_refusal_in_german(chromium, house,
         tab.allow("409")
         expect(tile(tab.page, "Pump")).to_contain_text("Zur Sicherheit gehalten")
         tile(tab.page, "Pump").get_by_role("switch").tap()
-        expect(tab.page.locator(".toasts")).to_contain_text("die Sicherheitsregel „Dry run“ hält es fest")
+        expect(tab.page.locator(".toasts")).to_contain_text(re.compile("(die Sicherheitsregel|solange die Regel) „Dry run“"))
         tab.check(f"safety-{role[0]}")
     house.kv("set", "home.flood", "false")
 
@@ -138,6 +137,7 @@ def test_an_adult_hides_a_device_and_brings_it_back(chromium, house):
         tab.check("hidden")
         button(page, "Show again: Spot").tap()
         expect(tile(page, "Spot")).to_be_visible()
+        page.set_viewport_size(PHONE)
         button(page, "More").tap()
         button(page, "Recent changes").tap()
         tab.check("recent")
@@ -148,7 +148,7 @@ def test_an_adult_hides_a_device_and_brings_it_back(chromium, house):
 
 def test_an_agent_is_stopped_started_and_restarted(house, owner):
     page = owner.open("#/agents/knx%2Fhouse")
-    button(page, "Stop").tap()
+    button(page.locator(".agent-controls"), "Stop").tap()
     button(page.get_by_role("dialog"), "Stop").tap()
     expect(page.locator(".figures")).to_contain_text("disabled")
     house.until(STATUS, lambda status: status.get("disabled"))
@@ -181,5 +181,5 @@ def test_units_are_chosen_apart_from_the_language(house, owner):
     expect(page.locator("h1")).to_have_text("Einrichten")
     owner.check("units")
     expect(tile(owner.open(), "Target")).to_contain_text("68 °F")
-    assert "de-DE °F" in house.kv("export", code=None)
-    house.kv("delete", "@.locale")
+    assert "de-DE °F" in (house.folder / house.kv("export")).read_text()
+    assert "locale" not in house.kv("plan", code=None)

@@ -1,7 +1,7 @@
 // The household's language and units, under Set up.
 
-import { read } from "./api.js";
 import { deletion, write } from "./edits.js";
+import { entryAt } from "./placing.js";
 import { perform } from "./saving.js";
 import { may } from "./session.js";
 import { html, live as bound, nothing } from "./vendor/lit.js";
@@ -18,7 +18,7 @@ const chosen = { tag: household?.tag ?? "", degrees: household?.degrees ?? "", h
 /** @param {Choice} choice */
 async function save({ tag, degrees, hours }) {
   const value = [tag, degrees, hours].filter(Boolean).join(" ");
-  const { dots } = await read(ENTRY);
+  const dots = (await entryAt(ENTRY))?.dots ?? [];
   const change = value ? { path: ENTRY, value, expect: dots } : deletion({ path: ENTRY, dots });
   await write([change], t("Changed the language and units."));
   location.reload();

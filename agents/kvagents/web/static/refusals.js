@@ -35,7 +35,7 @@ function nameAt(path) {
 /** @param {string} word */
 function inEverydayWords(word) {
   if (/^[a-z]+\/house$/.test(word)) return word.split("/")[0];
-  const called = word.includes(".") ? (ruleName(word) ?? nameAt(word)) : undefined;
+  const called = ruleName(word) ?? (word.includes(".") ? nameAt(word) : undefined);
   return called === undefined ? word : t("“{name}”", { name: called });
 }
 
