@@ -140,3 +140,11 @@ async def test_an_energy_manager_that_cannot_read_the_tariffs_is_reported(record
 async def test_a_period_with_too_many_parts_is_refused(records):
     with pytest.raises(ValueError, match="more than 10000 hours"):
         await records.bill("2020..2025", "hour")
+
+
+async def test_an_hourly_price_that_is_recorded_a_second_late_counts_from_the_hour(records):
+    start = JUNE - 40 * 24 * HOUR + timedelta(seconds=1)
+    await records.add("home.price", "ct/kWh", start, [10, 90] * 80 * 12)
+    await records.add("home.grid.power", "W", JUNE, [4000], QUARTER)
+    await records.kv.set("web.energy", {"tariffs": [{"price": "home.price"}]})
+    assert (await records.bill("2025-06-01")).total.balance == 0.1

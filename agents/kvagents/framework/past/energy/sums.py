@@ -31,6 +31,7 @@ LAST_QUARTER: Final = 10_000_000
 _DIGITS: Final = 8
 """Recorded prices are rounded to these, or the noise of running totals would look like changes."""
 _HOURLY: Final = 4
+_DELAY_S: Final = 5
 _FIELDS: Final = 7
 """The columns of :class:`Sums` that add up: all but `missing_s`."""
 
@@ -41,6 +42,10 @@ Priced: TypeAlias = "array[float]"
 """The sums of one page: `_FIELDS` numbers for each period that it touches and each series, or none without a record."""
 Recall = Callable[[int, Hashable, Callable[[], Awaitable[Priced]]], Awaitable[Priced]]
 """Takes a page, a key and a computation. It may return an earlier result for both, if no record has changed since."""
+
+
+_sumprod: Final[Callable[[Any, Any], float]] = getattr(math, "sumprod", lambda a, b: sum(map(mul, a, b)))
+"""Python 3.11 lacks the faster one."""
 
 
 class Meaning(NamedTuple):
@@ -129,7 +134,7 @@ class _Weights(NamedTuple):
 
     def applied(self, totals: Sequence[float]) -> float:
         """Return the sum of each quarter hour's amount times its factor."""
-        return float(sum(map(mul, self.totals_at_changes(totals), self.changes)))
+        return _sumprod(self.totals_at_changes(totals), self.changes)
 
 
 class _Cut(NamedTuple):
@@ -306,13 +311,20 @@ class _Pricing:
         return [round(amount * scale / seconds, _DIGITS) if seconds else None for amount, seconds in steps]
 
 
+def _is_hourly(amounts: Sequence[float], tolerance: float) -> bool:
+    """Return True if the price changes only on the hour, or in the few seconds that it takes to record it."""
+    first, second, *others = (amounts[at::_HOURLY] for at in range(_HOURLY))
+    if len(amounts) % _HOURLY or any(math.dist(second, other) > tolerance for other in others):
+        return False
+    deviation: float = max(map(abs, map(sub, first, second)))
+    return deviation <= tolerance + (max(second) - min(second)) * _DELAY_S / QUARTER_S
+
+
 def _rounded(amounts: Sequence[float], scale: float) -> Prices:
     """Scale and round the prices of quarter hours. Most are the same for a whole hour, and are then rounded once."""
     precision = 10.0**_DIGITS
-    hourly = amounts[::_HOURLY]
-    is_hourly = len(amounts) % _HOURLY == 0 and all(
-        math.dist(hourly, amounts[at::_HOURLY]) * scale * precision < 1 for at in range(1, _HOURLY)
-    )
+    hourly = amounts[1::_HOURLY]
+    is_hourly = _is_hourly(amounts, 1 / (scale * precision))
     scale *= precision
     rounded: Prices = [(amount * scale + 0.5) // 1 / precision for amount in (hourly if is_hourly else amounts)]
     if not is_hourly:
