@@ -13,6 +13,7 @@ from pathlib import Path
 import anyio
 import pytest
 
+from kvagents.framework.toolbox.tls import client_context
 from kvagents.mqtt.commands.replace import obstacle, options_of
 from kvagents.mqtt.commands.serve import launch
 from kvagents.mqtt.io.client import ClientError, connected
@@ -95,7 +96,7 @@ async def test_the_move_is_refused_just_if_other_clients_would_get_in(lines, ref
     lines = lines.format(a=a, b=b, users=tmp_path / "users", ca=authority.file, pem=authority.issue("broker"))
     conf = f"{lines}; user {getpass.getuser()}; persistence true; persistence_location {tmp_path}/; "
     (tmp_path / "conf").write_text(conf.replace("; ", "\n"))
-    secure = {way: ssl.create_default_context(cafile=authority.file) for way in ("TLS", "certificate")}
+    secure = {way: client_context(str(authority.file)) for way in ("TLS", "certificate")}
     secure["certificate"].load_cert_chain(authority.issue("plug"))
     sections = re.findall(r"listener (\d+)(.*?)(?=listener |$)", lines)
     ports = {int(port): secure if "certfile" in rest else {"plain": None} for port, rest in sections or [(a, "")]}
