@@ -96,6 +96,17 @@ async def test_a_radiator_gets_no_second_week(kv: Client):
 
 @pytest.mark.anyio
 @pytest.mark.integration
+async def test_tying_a_remote_again_switches_its_rule_on(kv: Client):
+    tie = {"remote": "home.remote", "lamp": LAMP}
+    await CALLS["remote"](kv, tie)
+    ((path, rule),) = (await values_below(kv, RULES)).items()
+    await kv.set(path, rule | {"enabled": False})
+    assert (await CALLS["remote"](kv, tie))["undo"]
+    assert await values_below(kv, RULES) == {path: rule}
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
 async def test_the_editor_makes_no_second_copy_of_a_rule(kv: Client):
     toggle = {"when": "home.remote.action_toggle", "do": {LAMP: {"expr": f"not {LAMP}"}}}
     await kv.set("agent.rules.house.first", toggle)

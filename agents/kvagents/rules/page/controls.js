@@ -19,7 +19,8 @@ export const companions = async ({ api }, body) =>
 
 /** @param {import("../../web/static/kvnode.js").Kv} kv */
 export function controls(kv) {
-  const { api, changes, html, live, parts, t } = kv;
+  const { api, changes, html, live, nothing, parts, t } = kv;
+  const safetyNotice = () => html`<p>${t("This is a safety rule. While it is off, it protects nothing.")}</p>`;
 
   /**
    * Change the entry as it is now, with its exact numbers. Throws like any change.
@@ -39,16 +40,17 @@ export function controls(kv) {
 
   return {
     /** @param {Target} rule */
-    pause({ path, title: name }) {
+    pause({ path, title: name, chain: [own] }) {
       const options = Object.entries(PAUSE_HOURS).map(
         ([label, hours]) => html`<option value=${hours}>${t(label)}</option>`,
       );
       const fields = html`<div class="field">
-        <label for="pause">${t("For")}</label
-        ><select id="pause">
-          ${options}
-        </select>
-      </div>`;
+          <label for="pause">${t("For")}</label
+          ><select id="pause">
+            ${options}
+          </select>
+        </div>
+        ${own?.level === "safety" ? safetyNotice() : nothing}`;
       function save() {
         const until = new Date(live.now() + Number(parts.entered("pause")) * HOUR_MS).toISOString();
         return rewrite(path, (entry) => pausedUntil(entry, until), t("Paused {name}.", { name }));
@@ -63,8 +65,7 @@ export function controls(kv) {
     /** @type {(rule: Target, isOn: boolean) => Promise<boolean>} */
     setEnabled({ path, title: name, chain: [own, ...above] }, isOn) {
       const text = isOn ? t("Switched on the rule {name}.", { name }) : t("Switched off the rule {name}.", { name });
-      const body = html`<p>${t("This is a safety rule. While it is off, it protects nothing.")}</p>`;
-      const question = { title: t("Switch off {name}?", { name }), body, yes: t("Switch off") };
+      const question = { title: t("Switch off {name}?", { name }), body: safetyNotice(), yes: t("Switch off") };
       const asks = !isOn && own?.level === "safety";
       return changes.perform(path, () =>
         rewrite(path, (entry) => switched(entry, isOn, above), text, asks ? question : undefined),

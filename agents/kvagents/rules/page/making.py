@@ -273,12 +273,17 @@ async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     if not rules:
         raise Failed("bad_request", f"{sender.name} has no keys")
     name = _new_name(f"{sender.name} {lamp.name}")
-    entries = {
-        house.free(house.root, f"{name}_{does}"): rule
-        for does, rule in rules.items()
-        if not any(_is_same_tie(rule, other) for other in house.rules.values())
-    }
-    return {"does": list(rules), "undo": await _create(client, entries) if entries else []}
+    writes = []
+    for does, rule in rules.items():
+        path = next((path for path, other in house.rules.items() if _is_same_tie(rule, other)), None)
+        present = None if path is None else await reading_at(client, path)
+        if path is None or present is None:
+            writes.append(Put(house.free(house.root, f"{name}_{does}"), rule, expect=ABSENT))
+        elif present.value.get("enabled") is False:
+            switched_on = {key: value for key, value in present.value.items() if key != "enabled"}
+            writes.append(Put(path, switched_on, expect=present.dots))
+    undo = (await write_undoably(client, writes))[1] if writes else []
+    return {"does": list(rules), "undo": undo}
 
 
 def _is_same_tie(rule: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
