@@ -113,8 +113,8 @@ def complaint(catalogue: Catalogue, message: str) -> dict[str, Any]:
 
 def _sentence(catalogue: Catalogue, message: str) -> Phrase | None:
     for pattern, template in _FORMS:
-        if found := pattern.fullmatch(message):
-            return say(template, **{gap: _filling(catalogue, gap, text) for gap, text in found.groupdict().items()})
+        if match := pattern.fullmatch(message):
+            return say(template, **{gap: _filling(catalogue, gap, text) for gap, text in match.groupdict().items()})
     return None
 
 
@@ -136,11 +136,11 @@ def _with_names(catalogue: Catalogue, message: str) -> Phrase:
     """Name the rules and the known values in a message. Any other path may be a typo, and stays."""
     pieces: list[Phrase] = []
     end = 0
-    for found in _PATH.finditer(message):
+    for match in _PATH.finditer(message):
         with suppress(PathError):
-            path = Path.parse(found[0].removeprefix("rules/"))
-            if found[1] or path in catalogue:
-                name = name_of_rule(path[-1]) if found[1] else one_at(catalogue, path).name
-                pieces += [message[end : found.start()], name]
-                end = found.end()
+            path = Path.parse(match[0].removeprefix("rules/"))
+            if match[1] or path in catalogue:
+                name = name_of_rule(path[-1]) if match[1] else one_at(catalogue, path).name
+                pieces += [message[end : match.start()], name]
+                end = match.end()
     return joined([*pieces, message[end:]], "")

@@ -172,7 +172,8 @@ class Wording:
                 left, sign, right = self._subject_first(node.left, node.ops[0], node.comparators[0])
                 if self._is_own(left, "hour"):
                     limits[sign] = _hour_in(right)
-        begin, end = limits.get(ast.GtE), limits.get(ast.Lt)
+        begin = limits.get(ast.GtE)
+        end = limits.get(ast.Lt)
         return None if begin is None or end is None else (begin, end)
 
     def _chain(self, node: ast.Compare, holds: bool) -> tuple[Phrase, str]:

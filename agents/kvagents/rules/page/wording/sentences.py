@@ -132,9 +132,10 @@ class _RuleWording:
 
     def _follower(self) -> Phrase | None:
         """Return the value that the rule sets to its week, if that is all that it does."""
-        actions = self._own.get("do")
+        actions: Any = self._own.get("do")
         is_simple = self._own.keys().isdisjoint(("at", "if", "match", "repeat")) and not self._names.edges
-        if not (is_simple and len(self._changes) == 1 and isinstance(actions, dict) and len(actions) == 1):
+        has_one_action = isinstance(actions, dict) and len(actions) == 1
+        if not (is_simple and has_one_action and len(self._changes) == 1):
             return None
         ((word, week),) = self._changes.items()
         ((name, value),) = actions.items()
@@ -180,7 +181,8 @@ class _RuleWording:
         return joined(parts, " ")
 
     def _change(self, word: str, change: One) -> Phrase:
-        name, point = change.name, change.point
+        name = change.name
+        point = change.point
         assert point is not None
         if self._own.get("match"):
             return say("when {name} reports {fields}", name=name, fields=self._steps.value(self._own["match"]))
@@ -230,7 +232,8 @@ class _RuleWording:
             if is_triggered and "until" in own:
                 repeating.append(say("until {condition}", condition=self._condition(own["until"])))
             yield _sentence(joined(repeating))
-        if is_triggered or not ("else" in own or "until" in own or self._has_length("linger")):
+        has_end = "else" in own or "until" in own or self._has_length("linger")
+        if is_triggered or not has_end:
             return
         clauses = [say("when that ends")]
         if "until" in own:
@@ -243,7 +246,8 @@ class _RuleWording:
         yield _sentence(joined(clauses), self._steps.sequence(own["else"]) if "else" in own else say("the rule ends"))
 
     def _settings(self) -> Iterator[Phrase]:
-        own, inherited = self._own, self._inherited
+        own = self._own
+        inherited = self._inherited
         if self._has_length("random"):
             yield say("The times vary by up to {time}.", time=self._length("random"))
         if self._house_zone and own.get("zone", self._house_zone) != self._house_zone:

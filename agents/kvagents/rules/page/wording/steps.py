@@ -113,7 +113,8 @@ class Steps:
 
     def target(self, name: Any, value: Any = None) -> One:
         """Return what a name that is set stands for. Several values are given as one, which is like each of them."""
-        names, catalogue = self._names, self._names.catalogue
+        names = self._names
+        catalogue = names.catalogue
         if isinstance(name, str) and is_selection(name):
             self.outputs.extend(point.path for point in names.select("do", name).points)
             return One(every_one(name), sample_of(catalogue, name))
@@ -130,7 +131,8 @@ class Steps:
         point = target.point
         if is_expression(value):
             return self._computed(word, target, parse(value["expr"]))
-        if point is not None and point.path[-1:] == (FADE,) and isinstance(value, dict) and "seconds" in value:
+        has_seconds = isinstance(value, dict) and "seconds" in value
+        if has_seconds and point is not None and point.path[-1:] == (FADE,):
             return self._fade(word, point.path.parent, value)
         if isinstance(value, str) and _is_switched(point) and word_of(value) is not None:
             value = word_of(value)
