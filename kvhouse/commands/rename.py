@@ -33,7 +33,8 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
     from kvhouse.editing.catching_up import refuse_behind
     from kvhouse.editing.moving import carry_out, plan_move
     from kvhouse.editing.renaming import Rename
-    from kvhouse.files.folder import files_in, read_texts
+    from kvhouse.files.folder import files_in
+    from kvhouse.files.model import House
     from kvhouse.planning.applying import load
     from kvhouse.planning.kept_files import KeptFiles
     from kvhouse.planning.tree import read_tree, require_configuration, rows_below
@@ -47,11 +48,11 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
         tree = await read_tree(link)
         if tree.record is not None and not files_in(folder):
             raise usage(f"this cluster is configured from files, and {folder} has none; name their folder with --dir")
-        texts = {} if tree.record is None else read_texts(folder)
-        if texts:
-            refuse_behind(await KeptFiles.read(link, tree, folder), load(folder), "nothing was renamed")
+        house = House() if tree.record is None else load(folder)
+        if house.texts:
+            refuse_behind(await KeptFiles.read(link, tree, folder), house, "nothing was renamed")
         values, is_taken = await rows_below(link, old), bool(await rows_below(link, new))
-        move = plan_move(Rename(old, new), tree, texts, values, is_taken)
+        move = plan_move(Rename(old, new), tree, house, values, is_taken)
         warn(move.warnings)
         lines = [f"{sign} {path}" for sign, path in move.changes]
         changes = [{"sign": sign, "entry": str(path)} for sign, path in move.changes]

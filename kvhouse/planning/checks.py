@@ -90,11 +90,12 @@ def check(
     is_complete: bool = True,
     declared: Collection[Path] = (),
     unchanged: Sequence[Path] = (),
+    earlier: Survey | None = None,
 ) -> Checked:
     """Check a house together with the `foreign` entries and the `declared` points of the tree. Raises Invalid.
 
     Unless it `is_complete`, the tree may have more entries, so paths that nothing provides are not mistakes.
-    `unchanged` has the entries that stay as they are in the tree, the oldest first.
+    `unchanged` has the entries that stay as they are in the tree, the oldest first. An `earlier` survey saves work.
     """
     foreign = foreign or {}
     entries = {**house.entries, **foreign}
@@ -108,8 +109,7 @@ def check(
             use.entry, f"nothing provides {use.target}{message}", _key_with(entries.get(use.entry), use.target)
         )
 
-    listed = [Pattern.exact(path).text for path in house.values]
-    found = survey(entries | {RECORD: {PROVIDED: listed}}, house.agents)
+    found = survey_of(house, entries, earlier)
     # Only the whole survey knows what is provided. The running agent learns that from the record.
     reported = [problem for problem in found.problems if problem.code != UNPROVIDED]
     doubts = [problem for problem in reported if _is_doubt(problem)]
@@ -148,6 +148,12 @@ def check(
     for path, value in house.entries.items():
         warnings += star_mistakes(path, value)
     return Checked(house, found, foreign, [*warnings, *_unconnected(house, found, declared)])
+
+
+def survey_of(house: House, entries: Mapping[Path, Any], earlier: Survey | None = None) -> Survey:
+    """Plan the agents of a house with these `entries`, knowing that the values in its files exist."""
+    listed = [Pattern.exact(path).text for path in house.values]
+    return survey({**entries, RECORD: {PROVIDED: listed}}, house.agents, earlier=earlier)
 
 
 def _job_hosts(house: House) -> set[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kvagents.framework.running.survey import survey
+from kvagents.framework.running.survey import survey, without_rules
 from kvhouse.planning.applying import ApplyPlan
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT
@@ -22,7 +22,7 @@ def lapsed_exceptions(plan: ApplyPlan, trust: TrustSet | None) -> Iterator[str]:
     if not exceptions:
         return
     described = {Path(path[len(ABOUT) :]) for path in plan.edit.deleted if path.is_below(ABOUT)}
-    before = described.union(survey(plan.tree.values).points)
+    before = described.union(survey(without_rules(plan.tree.values), earlier=plan.checked.survey).points)
     gone = before.difference(plan.checked.survey.points, plan.checked.house.values)
     for name, exception in exceptions:
         if lost := sorted(str(path) for path in gone if is_excepted(exception, path)):

@@ -25,6 +25,7 @@ from kvagents.framework.running.edits import Edit
 from kvagents.framework.running.rights import joined
 from kvhouse.editing.moving import batch_of, clear_old_paths, plan_move
 from kvhouse.editing.renaming import Rename
+from kvhouse.files.model import House as HouseFiles
 from kvhouse.planning.letting_go import RELEASE_S, let_go
 from kvhouse.planning.tree import read_tree, rows_below
 from kvnode.cli.connecting.session import CommandSession
@@ -334,7 +335,7 @@ class House:
             link = CommandSession(kv, "", RELEASE_S)
             tree = await read_tree(link)
             values = await rows_below(link, old)
-            move = plan_move(rename, tree, {}, values, taken=bool(await rows_below(link, new)))
+            move = plan_move(rename, tree, HouseFiles(), values, taken=bool(await rows_below(link, new)))
             self.entries.update((path, move.loose[path]) for _, path in move.changes if path in move.loose)
             for path in [path for path in self.entries if rename.path(path) != path]:
                 del self.entries[path]

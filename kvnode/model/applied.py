@@ -14,10 +14,12 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from kvnode.codec.values import to_json
 from kvnode.core.path import Path
+from kvnode.data.subtrees import ABOUT
 
 RECORD: Final = Path(("@", "house"))
 FILES: Final = Path(("@", "files"))
@@ -71,6 +73,16 @@ def hashes_in(record: Any) -> dict[Path, str]:
                 for name, found in group.items()
             }
     raise ValueError(f"{RECORD} has an unknown format; upgrade kvnode, or delete that entry and apply with --force")
+
+
+def annotations_in(record: Any) -> list[Path]:
+    """Return the paths below ``@.about`` in a value of :data:`RECORD`. There are none if its format is unknown."""
+    match record:
+        case {"entries": dict(groups)}:
+            annotations = {parent: group for parent, group in groups.items() if str(parent).startswith(str(ABOUT))}
+            with suppress(ValueError):
+                return list(hashes_in(record | {"entries": annotations}))
+    return []
 
 
 def provided_in(record: Any) -> frozenset[str] | None:

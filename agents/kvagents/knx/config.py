@@ -202,8 +202,8 @@ def plan(config: Config, checker: Checker) -> Plan[Binding]:
     good = config
     if bad:
         entries = {path: config.value(path) for path in config if bad.isdisjoint(config.chain(path))}
-        good = Config(config.root, entries, config.tree)
-    points = read_bindings(_with_devices(good), read_point)
+        good = Config(config.root, entries, config.tree, memo=config.memo)
+    points = read_bindings(_with_devices(good), lambda config, path: config.read_if_changed(read_point, path))
     logs: Plan[TelegramLog] = Plan({})
     if any("log" in good.own(path) for path in good):
         logs = read_bindings(good, lambda config, path: _read_log(config, path, points.bindings))
@@ -283,7 +283,7 @@ def _with_devices(config: Config) -> Config:
             for name, attributes in _parts(config.own(path).get(device), parts):
                 handed_down = _handed_down(config.own(path), name) if attributes.get("src", True) else {}
                 entries[path / name] = {**attributes, **handed_down, **config.own(path / name)}
-    return Config(config.root, entries, config.tree)
+    return Config(config.root, entries, config.tree, memo=config.memo)
 
 
 def _handed_down(device: Mapping[str, Any], part: str) -> dict[str, Any]:

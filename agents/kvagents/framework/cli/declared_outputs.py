@@ -12,7 +12,7 @@ from kvagents.framework.cli.admitting import Candidate, users_of
 from kvagents.framework.cli.console import ConsoleSession, warn
 from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.declarations import PendingPoints
-from kvagents.framework.running.survey import Survey, survey
+from kvagents.framework.running.survey import Survey, survey, without_rules
 from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT
@@ -81,7 +81,7 @@ async def _survey(link: ConsoleSession, agent: Candidate) -> Survey:
     with link.limit():
         entries = await values_below(link.client, _root(agent))
         entries |= await values_below(link.client, ABOUT)
-    return survey(entries)
+    return survey(without_rules(entries))
 
 
 def _pending(surveyed: Survey, root: Path, written: Collection[Path]) -> PendingPoints:

@@ -13,10 +13,11 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from functools import cached_property
+from functools import cached_property, partial
 from types import MappingProxyType
 from typing import Any, Final, Generic, TypeVar
 
+from kvagents.framework.planning.memo import Memo
 from kvnode.core.path import Element, Path
 
 Spec = TypeVar("Spec")
@@ -71,7 +72,7 @@ class Config:
     """A snapshot of the entries at and below `root`. `tree` holds those that match the kind's ``reads`` patterns.
 
     Pass the `entries` in the order in which they were written, so that a plan can blame a conflict on the newer one.
-    A running agent also has the times at which they were `written`.
+    A running agent also has the times at which they were `written`. The `memo` has what an earlier plan has parsed.
     """
 
     def __init__(
@@ -80,8 +81,11 @@ class Config:
         entries: Mapping[Path, Any],
         tree: Mapping[Path, Any] | None = None,
         written: Mapping[Path, datetime] | None = None,
+        *,
+        memo: Memo | None = None,
     ) -> None:
         self.root = root
+        self.memo: Final = memo or Memo()
         self.written: Mapping[Path, datetime] = written or {}
         self.oldest_first: Sequence[Path] = tuple(entries)
         self.tree: Mapping[Path, Any] = dict(tree or {})
@@ -89,6 +93,7 @@ class Config:
         self._maps = {path: value for path, value in self._entries.items() if isinstance(value, dict)}
         self._nearest: tuple[Path | None, _Inheritance] = None, ({}, {})
         self._inheritances: dict[tuple[Element, ...], _Inheritance] = {}
+        self._texts_above: dict[tuple[Element, ...], str] = {}
         self._read: dict[tuple[object, Path], Any] = {}
 
     @property
@@ -110,7 +115,7 @@ class Config:
     def with_entries(self, changed: Mapping[Path, Any]) -> Config:
         """Return the configuration with other values for some of its entries."""
         entries = {path: changed.get(path, self._entries[path]) for path in self.oldest_first}
-        return Config(self.root, entries, self.tree, self.written)
+        return Config(self.root, entries, self.tree, self.written, memo=self.memo)
 
     def own(self, path: Path) -> Mapping[str, Any]:
         """Return the entry's own attributes; empty if it is not a map."""
@@ -170,6 +175,23 @@ class Config:
         if found is None:
             found = self._read[read, path] = read(self, path)
         return found
+
+    def read_if_changed(self, read: Callable[[Config, Path], T], path: Path, context: object = None) -> T:
+        """Return ``read(self, path)``, or the result of an earlier plan if nothing has changed for it.
+
+        `read` may look only at the entries from the root down to `path`, at the time at which the last of them was
+        written, and at `context`.
+        """
+        parent = path[:-1]
+        if parent not in self._texts_above:
+            self._texts_above[parent] = repr([self.root, *map(self.value, self.chain(path)[:-1])])
+        inputs = {
+            "above": self._texts_above[parent],
+            "entry": self.value(path),
+            "written": self.written.get(path),
+            "context": context,
+        }
+        return self.memo.get((read, path), inputs, partial(read, self, path))
 
     def has_below(self, path: Path) -> bool:
         """Return True if there are entries below `path`."""

@@ -10,6 +10,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.memo import Memo
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reads import oldest_first, reading_at
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Unavailable, Uptodate
@@ -31,6 +32,7 @@ class Configuration:
         self._parts: Final[dict[str | None, dict[Path, Change] | None]] = dict.fromkeys([None, f"{TRIAL}.#", *reads])
         """The entries by pattern, with the agent's own under None. A value is None until its snapshot is complete."""
         self._changed = anyio.Event()
+        self._memo = Memo()
         self.trial = HouseTrial()
         """The state of the trial that goes with the last result of :meth:`changed`."""
 
@@ -51,7 +53,8 @@ class Configuration:
                 self.trial = HouseTrial.of({path: item.value for path, item in trial.items()})
                 tree = {path: item.value for other in others if other is not None for path, item in other.items()}
                 written = {path: item.time for path, item in own.items()}
-                return Config(self._root, oldest_first(own.values()), tree, written)
+                self._memo = Memo(self._memo)
+                return Config(self._root, oldest_first(own.values()), tree, written, memo=self._memo)
 
     async def _watch(self, pattern: str | None) -> None:
         fresh: dict[Path, Change] = {}

@@ -42,12 +42,12 @@ from kvnode.model.wording import Wording, entry_name
 Entries = Mapping[Path, Any]
 
 
-class _Wiring:
+class Wiring:
     """The values and channels that each entry of a configuration reaches. Those in `emptied` count as gone."""
 
-    def __init__(self, entries: Entries, emptied: Collection[Path] = (), *, earlier: Survey | None = None) -> None:
+    def __init__(self, entries: Entries, surveyed: Survey, emptied: Collection[Path] = ()) -> None:
         self.entries: Final = entries
-        self.survey: Final = survey(entries, earlier=earlier)
+        self.survey: Final = surveyed
         mistakes = [problem for problem in self.survey.problems if not problem.is_warning]
         self.refused: Final = {problem.path for problem in self.survey.problems}
         self.faulty: Final = self.refused | {problem.path.parent for problem in mistakes}
@@ -66,6 +66,10 @@ class _Wiring:
         for path, about in self._points.abouts.items():
             for member in about.members:
                 self.reached[ABOUT / path].update(self._value_at(member))
+
+    def changed_to(self, entries: Entries, emptied: Collection[Path]) -> Wiring:
+        """Return the wiring of other entries."""
+        return Wiring(entries, survey(entries, earlier=self.survey), emptied)
 
     def _is_of_a_user(self, use: Use) -> bool:
         """Return False for the use by which an entry provides a value, and for agents that take whatever there is."""
@@ -112,11 +116,11 @@ def consequences(
 
     With `may_follow`, the caller writes the rules that follow a new name, so these are not affected.
     """
-    before = _Wiring(entries, earlier=earlier)
-    after = _Wiring(_edited(before, edit), edit.deleted, earlier=before.survey)
+    before = Wiring(entries, survey(entries, earlier=earlier))
+    after = before.changed_to(_edited(before, edit), edit.deleted)
     following = _following(before, after, edit) if may_follow else {}
     if following:
-        tied = _Wiring({**after.entries, **following}, edit.deleted, earlier=after.survey)
+        tied = after.changed_to({**after.entries, **following}, edit.deleted)
         following = {entry: rule for entry, rule in following.items() if tied.reached[entry] == before.reached[entry]}
     others = (before.reached.keys() | after.reached.keys()) - edit.paths - following.keys()
     affected = {entry: _affected(entry, before, after) for entry in others if entry in after.entries}
@@ -134,7 +138,7 @@ def consequences(
     )
 
 
-def _left_on(before: _Wiring, after: _Wiring) -> Iterator[tuple[Path, tuple[Unowned, ...]]]:
+def _left_on(before: Wiring, after: Wiring) -> Iterator[tuple[Path, tuple[Unowned, ...]]]:
     """Yield the running entries whose outputs nothing would set back."""
     agents = by_agent(after.entries)
     trial = HouseTrial.of(after.entries)
@@ -150,7 +154,7 @@ def _left_on(before: _Wiring, after: _Wiring) -> Iterator[tuple[Path, tuple[Unow
                 yield entry, tuple(Unowned(path, before.wording.name_of(path), values[path]) for path in paths)
 
 
-def _made_safe(wiring: _Wiring, trial: HouseTrial) -> Iterator[Path]:
+def _made_safe(wiring: Wiring, trial: HouseTrial) -> Iterator[Path]:
     """Yield the outputs that get their fail-safe value, because a trial takes them."""
     for root, planned in wiring.survey.plans.items():
         for entry, spec in planned.plan.bindings.items():
@@ -161,10 +165,8 @@ def _made_safe(wiring: _Wiring, trial: HouseTrial) -> Iterator[Path]:
                     yield path
 
 
-def after_rename(entries: Entries, renamed: Entries, new_path: Callable[[Path], Path]) -> list[Affected]:
+def after_rename(before: Wiring, after: Wiring, new_path: Callable[[Path], Path]) -> list[Affected]:
     """Return the entries that do not follow a change of paths, as when a device thereby leaves its room."""
-    before = _Wiring(entries)
-    after = _Wiring(renamed)
     affected = []
     for entry, paths in before.reached.items():
         if lost := [path for path in paths if new_path(path) not in after.reached[new_path(entry)]]:
@@ -172,7 +174,7 @@ def after_rename(entries: Entries, renamed: Entries, new_path: Callable[[Path], 
     return affected
 
 
-def _edited(before: _Wiring, edit: Edit) -> dict[Path, Any]:
+def _edited(before: Wiring, edit: Edit) -> dict[Path, Any]:
     """Return the entries after an edit, once the agents have followed it."""
     entries = {path: value for path, value in {**before.entries, **edit.written}.items() if path not in edit.deleted}
     touched = {path[:3] for path in edit.paths}
@@ -192,7 +194,7 @@ def _edited(before: _Wiring, edit: Edit) -> dict[Path, Any]:
     return entries
 
 
-def _following(before: _Wiring, after: _Wiring, edit: Edit) -> dict[Path, Any]:
+def _following(before: Wiring, after: Wiring, edit: Edit) -> dict[Path, Any]:
     """Tie the words of rules to the devices that they would lose, although these stay in their rooms."""
     rules: dict[Path, Any] = {}
     for use in before.survey.uses:
@@ -205,7 +207,7 @@ def _following(before: _Wiring, after: _Wiring, edit: Edit) -> dict[Path, Any]:
     return rules
 
 
-def _affected(entry: Path, before: _Wiring, after: _Wiring) -> Affected:
+def _affected(entry: Path, before: Wiring, after: Wiring) -> Affected:
     was = before.reached[entry]
     will = after.reached[entry]
     name = before.wording.name_of(Path(entry[len(ABOUT) :])) if entry.is_below(ABOUT) else entry_name(entry)

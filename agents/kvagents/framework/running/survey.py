@@ -16,6 +16,7 @@ from kvagents.framework.planning.attributes import Input, as_path
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.disabled import disabled_points
 from kvagents.framework.planning.hints import MOST_HINTS, path_hint
+from kvagents.framework.planning.memo import Memo, is_same
 from kvagents.framework.planning.presses import SET
 from kvagents.framework.planning.use import ADOPTS, READS, WRITES, Tie, Use, uses_of
 from kvagents.framework.running import registry
@@ -48,6 +49,8 @@ class Survey:
     uses: list[Use] = field(default_factory=list)
     awaiting: set[Path] = field(default_factory=set)
     """The paths of the rooms that have a device whose points are not known yet, such as ``home.hall``."""
+    memos: dict[Path, Memo] = field(default_factory=dict, compare=False, repr=False)
+    """The parsed entries of each agent, for a later survey."""
 
     @cached_property
     def disabled(self) -> dict[Path, Source]:
@@ -129,12 +132,18 @@ def by_agent(entries: Mapping[Path, Any]) -> dict[Path, dict[Path, Any]]:
     return {Path(root): own for root, own in groups.items()}
 
 
+def without_rules(entries: Mapping[Path, Any]) -> dict[Path, Any]:
+    """Return the entries for a survey that is only to find points. Rules have none, and take longest to plan."""
+    return {path: value for path, value in entries.items() if path[:2] != ("agent", "rules")}
+
+
 def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: Survey | None = None) -> Survey:
     """Plan every agent that has entries, and those at the roots in `more`. Boards count as readers.
 
-    An agent that reads only its own entries keeps its plan from an `earlier` survey, unless they have changed.
+    An `earlier` survey of any entries saves work, and does not change the result.
     """
     found = Survey()
+    earlier = earlier or Survey()
     agents = {root: dict[Path, Any]() for root in more} | by_agent(entries)
     for root in sorted(agents, key=lambda root: root.key):
         try:
@@ -147,10 +156,13 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: S
         if kind.reads:
             found.points |= devices.door_points(found.points)
             _drop_command_paths(found)
-        if earlier is not None and not kind.reads and _is_same(earlier.configs.get(root), agents[root]):
+        if not kind.reads and root in earlier.configs and is_same(earlier.configs[root], agents[root]):
+            found.memos[root] = earlier.memos[root]
             result = earlier.plans[root]
         else:
-            result = planned(kind, Config(root, agents[root], _others(kind.reads, entries, found)))
+            found.memos[root] = Memo(earlier.memos.get(root))
+            others = _others(kind.reads, entries, found)
+            result = planned(kind, Config(root, agents[root], others, memo=found.memos[root]))
         found.configs[root] = agents[root]
         found.plans[root] = result
         found.problems += result.plan.problems
@@ -201,13 +213,6 @@ def _declarations_of_targets(found: Survey) -> Iterator[Use]:
         target = by_command.get(input.dest, input.dest.parent if input.dest[-1:] == (SET,) else None)
         if target is not None:
             yield Use(input.path, READS, SOURCES / target)
-
-
-def _is_same(before: Mapping[Path, Any] | None, after: Mapping[Path, Any]) -> bool:
-    """Compare entries by their text, so that ``1`` differs from ``true``."""
-    if before is None or before.keys() != after.keys():
-        return False
-    return all(value is before[path] or repr(value) == repr(before[path]) for path, value in after.items())
 
 
 def _rooms_that_wait(entries: Mapping[Path, Any], found: Survey) -> Iterator[Path]:

@@ -14,7 +14,7 @@ from kvagents.framework import Config, Problem
 from kvagents.framework.planning.hints import LIST_IT, MOST_HINTS, UNPROVIDED, path_hint
 from kvagents.framework.toolbox.inbox import answer_path, asks
 from kvagents.rules.checking.unused import unused_in_message
-from kvagents.rules.parsing.catalogue import Catalogue
+from kvagents.rules.parsing.catalogue import catalogue_of
 from kvagents.rules.parsing.rule import Aggregate, Rule, Send, Step, Write
 from kvnode.core.path import Path
 from kvnode.model.about import HELPERS
@@ -28,7 +28,7 @@ class References:
     """Knows what the `rules` of one agent read and set, and what else the house has."""
 
     def __init__(self, config: Config, rules: Collection[Rule]) -> None:
-        self._catalogue: Final = config.read_once(Catalogue, config.root)
+        self._catalogue: Final = catalogue_of(config)
         self._channels: Final = channels_in(config.tree)
         inputs = {one for rule in rules for one in (*rule.inputs.values(), *rule.when.values())}
         self._read: Final = {one for one in inputs if isinstance(one, Path)}

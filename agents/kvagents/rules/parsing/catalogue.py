@@ -6,7 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 from kvagents.framework import Config, values_below
@@ -20,7 +20,7 @@ from kvnode.core.path import ROOT, Element, Path, Pattern
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.about import HELPERS
-from kvnode.model.applied import RECORD, hashes_in, provided_in
+from kvnode.model.applied import PROVIDED, RECORD, annotations_in, provided_in
 from kvnode.model.channels import CHANNELS
 from kvnode.model.device_model import Device
 from kvnode.model.device_model.doors import DOOR, TRIGGER
@@ -76,12 +76,12 @@ async def surroundings(kv: Client) -> dict[Path, Any]:
 
 
 class Catalogue:
-    """The points that the entries in ``config.tree`` declare. Get it by ``config.read_once``."""
+    """The points that the entries in ``config.tree`` declare. Get it by :func:`catalogue_of`."""
 
     def __init__(self, config: Config, root: Path) -> None:
         self._index: Final = Points()
-        for path, value in config.tree.items():
-            self._index.take(path, value)
+        for path in sorted(config.tree, key=lambda path: path.key):
+            self._index.take(path, config.tree[path])
         self._tree: Final = config.tree
         self._provided: Final = provided_in(config.tree.get(RECORD))
         self.locale: Final = Locale.from_value(config.tree.get(LOCALE)) or Locale()
@@ -224,11 +224,8 @@ class Catalogue:
 
     @cached_property
     def _applied(self) -> Collection[Path]:
-        """The entries that have come from the house's files."""
-        try:
-            return hashes_in(self._tree.get(RECORD))
-        except ValueError:
-            return ()
+        """The annotations that have come from the house's files."""
+        return frozenset(annotations_in(self._tree.get(RECORD)))
 
     def has_first_value(self, path: Path) -> bool:
         """Return True for a helper that was made with a value."""
@@ -256,7 +253,7 @@ class Catalogue:
     @property
     def paths(self) -> list[Path]:
         """The paths of all points."""
-        return [point.path for point in self._below[()]]
+        return [point.path for point in self._below.get((), ())]
 
     @cached_property
     def _below(self) -> dict[tuple[Any, ...], list[Point]]:
@@ -267,7 +264,7 @@ class Catalogue:
             point = self.point(path)
             for size in range(len(path) + 1):
                 below[path[:size]].append(point)
-        return below
+        return dict(below)
 
     def select(self, text: str) -> Selection:
         """Resolve a pattern, or ``KIND in PLACE``. Raises ValueError.
@@ -276,7 +273,7 @@ class Catalogue:
         """
         found = _KIND_IN_PLACE.fullmatch(text)
         pattern = Pattern(text if found is None else f"{found['place']}.#")
-        points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
+        points = [point for point in self._below.get(pattern.prefix, ()) if pattern.matches(point.path)]
         if found is None:
             return Selection(pattern, tuple(points), is_open=True)
         in_room = [] if points else self._finder.devices.in_room(found["place"])
@@ -330,7 +327,8 @@ class Catalogue:
 
     def parts(self, device: Path) -> list[Point]:
         """Return the points directly below a path that are named like the parts of a device."""
-        return [point for point in self._below[device] if point.path[:-1] == device and point.path[-1] in PARTS]
+        below = self._below.get(device, ())
+        return [point for point in below if point.path[:-1] == device and point.path[-1] in PARTS]
 
     def missing_part(self, path: Path) -> str | None:
         """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it.
@@ -355,16 +353,28 @@ class Catalogue:
         return f"{path.parent} has no {path[-1]}{f', only {listed(parts)}' if parts else ''}{LIST_IT}"
 
     def _is_device(self, path: Path) -> bool:
-        devices = (point.source.device for point in self._below[path] if point.source)
+        devices = (point.source.device for point in self._below.get(path, ()) if point.source)
         return any(device is not None and path in (device.path, device.whole) for device in devices)
 
     def _part_names(self, device: Path) -> list[str]:
-        points = (point for point in self._below[device] if device in (point.path.parent, _whole_of(point)))
+        points = (point for point in self._below.get(device, ()) if device in (point.path.parent, _whole_of(point)))
         return [str(point.path[-1]) for point in points if point.path != device]
 
     def misdirected(self, path: Path) -> str | None:
         """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
         return self.missing_part(path) or self._index.misdirected(path)
+
+
+def catalogue_of(config: Config) -> Catalogue:
+    """Return the catalogue of a configuration. It is that of the earlier plan if it would be the same."""
+    return config.read_once(_kept_catalogue, config.root)
+
+
+def _kept_catalogue(config: Config, root: Path) -> Catalogue:
+    inputs = dict(config.tree)
+    if isinstance(record := inputs.get(RECORD), dict):  # each apply changes its hashes, which a catalogue ignores
+        inputs[RECORD] = record.get(PROVIDED), annotations_in(record)
+    return config.memo.get(Catalogue, inputs, partial(Catalogue, config, root))
 
 
 def _whole_of(point: Point) -> Path | None:

@@ -16,6 +16,7 @@ from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.moments import Moment, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.rules.parsing.actions import Actions
+from kvagents.rules.parsing.catalogue import catalogue_of
 from kvagents.rules.parsing.every import Every, read_schedule
 from kvagents.rules.parsing.gestures import read_gesture
 from kvagents.rules.parsing.names import Names, as_list
@@ -45,9 +46,13 @@ def is_rule(entry: Mapping[str, Any]) -> bool:
 
 def read_rule(config: Config, path: Path) -> Rule | None:
     """Parse the rule at `path`; None for an entry that only holds shared attributes. Raises AttributeProblem."""
-    own = config.own(path)
-    if path == config.root or not is_rule(own):
+    if path == config.root or not is_rule(config.own(path)):
         return None
+    return config.read_if_changed(_parse, path, catalogue_of(config))
+
+
+def _parse(config: Config, path: Path) -> Rule:
+    own = config.own(path)
     try:
         return _Reader(config, path, own).read()
     except AttributeProblem as problem:

@@ -14,7 +14,7 @@ from kvagents.framework.planning.expression import Expression, names_in, with_na
 from kvagents.framework.planning.expression_units import how_to_convert
 from kvagents.framework.planning.moments import DAYS
 from kvagents.framework.planning.time_attributes import read_seconds
-from kvagents.rules.parsing.catalogue import PARTS, Catalogue, Selection, pattern_of
+from kvagents.rules.parsing.catalogue import PARTS, Selection, catalogue_of, pattern_of
 from kvagents.rules.parsing.never_true import NEVER_TRUE, never_true
 from kvagents.rules.parsing.recent import CALL, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.parsing.rooms import HOME, Match
@@ -81,7 +81,7 @@ class Names:
 
     def __init__(self, config: Config, path: Path) -> None:
         own = config.own(path)
-        self.catalogue: Final = config.read_once(Catalogue, config.root)
+        self.catalogue: Final = catalogue_of(config)
         self.inputs: Final[dict[str, Path | Aggregate]] = {}
         self.recent: Final[dict[str, Recent]] = {}
         self.problems: Final[list[Problem]] = []
