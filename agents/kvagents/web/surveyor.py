@@ -1,47 +1,73 @@
-"""The child process of :mod:`.uses`: reads entries, and writes their survey, warnings, or an edit's consequences."""
+"""Plans all agents for the questions of pages: in a worker thread, one at a time, and each from the last survey.
+
+All visitors share that survey. It only saves work: an answer follows from the entries that are passed in, which the
+visitor has read with their own rights. Planning imports the agents, so that waits for the first question.
+"""
 
 from __future__ import annotations
 
-import pickle
-import signal
-import sys
-from contextlib import redirect_stdout
-from typing import Any
+from collections.abc import Callable, Mapping
+from functools import partial
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from kvagents.framework.running.consequences import consequences
-from kvagents.framework.running.edits import Edit
-from kvagents.framework.running.lint_tree import Linter
-from kvagents.framework.running.survey import Survey, survey
-from kvnode.codec.value_bytes import unpack
+import anyio
+import anyio.to_thread
+
+from kvagents.framework.running.edits import Consequences, Edit, read_surroundings
+from kvagents.web.problem import Problem
+from kvnode.client import Client
 from kvnode.core.path import Path
 
+if TYPE_CHECKING:
+    from kvagents.framework.running.survey import Survey
 
-def main() -> None:
-    """Plan all agents. The plans themselves stay here, since loading them would import the agents."""
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # end silently if the server has stopped
-    entries, *question = pickle.load(sys.stdin.buffer)  # noqa: S301  # written by our parent
-    with redirect_stdout(sys.stderr):  # a third-party agent may print
-        result = _answer(_unpacked(entries), question)
-    pickle.dump(result, sys.stdout.buffer)
+T = TypeVar("T")
+Entries = Mapping[Path, Any]
 
-
-def _answer(entries: dict[Path, Any], question: list[Any]) -> object:
-    match question:
-        case ["consequences", written, deleted]:
-            change = Edit(_unpacked(written), set(map(Path.parse, deleted)))
-            return consequences(entries, change, may_follow=True)
-        case ["names", top, is_house]:
-            return Linter(entries, top, is_house=is_house).names()
-        case ["warnings", top, is_house, values, hosts]:
-            return [str(warning) for warning in Linter(entries, top, is_house=is_house).warnings(values, hosts)]
-        case _:
-            surveyed = survey(entries)
-            return Survey(points=surveyed.points, uses=surveyed.uses)
+PLANNING_S: Final = 60.0
 
 
-def _unpacked(entries: dict[str, bytes]) -> dict[Path, Any]:
-    return {Path.parse(path): unpack(data) for path, data in entries.items()}
+class Surveys:
+    """Answers the questions that take a plan of every agent. Each method raises Problem if that takes too long."""
 
+    def __init__(self) -> None:
+        self._last: Survey | None = None
+        self._planning: Final = anyio.Lock()
 
-if __name__ == "__main__":
-    main()
+    async def of(self, entries: Entries) -> Survey:
+        """Return the plans, points and uses of these entries."""
+        return await self._in_thread(partial(self._survey, entries))
+
+    async def consequences(self, entries: Entries, edit: Edit) -> Consequences:
+        """Return what an edit does to these entries."""
+        return await self._in_thread(partial(self._consequences, entries, edit))
+
+    async def warnings(self, kv: Client, top: Path) -> list[str]:
+        """Return the warnings of ``kv edit`` for the entries at, below and above `top`."""
+        await self._in_thread(partial(import_module, "kvagents.framework.running.lint_tree"))
+        from kvagents.framework.running.lint_tree import Linter, house_record, look_up
+
+        entries = await read_surroundings(kv)
+        record = await house_record(kv)
+        linter = await self._in_thread(partial(Linter, entries, top, is_house=bool(record), earlier=self._last))
+        values, hosts = await look_up(kv, await self._in_thread(linter.names), record)
+        return [str(warning) for warning in await self._in_thread(partial(linter.warnings, values, hosts))]
+
+    def _survey(self, entries: Entries) -> Survey:
+        from kvagents.framework.running.survey import survey
+
+        self._last = surveyed = survey(entries, earlier=self._last)
+        return surveyed
+
+    def _consequences(self, entries: Entries, edit: Edit) -> Consequences:
+        from kvagents.framework.running.consequences import consequences
+
+        return consequences(entries, edit, may_follow=True, earlier=self._survey(entries))
+
+    async def _in_thread(self, work: Callable[[], T]) -> T:
+        async with self._planning:
+            # A thread cannot be stopped, so a visitor who leaves must not let the next one start another.
+            with anyio.move_on_after(PLANNING_S, shield=True):
+                return await anyio.to_thread.run_sync(work, abandon_on_cancel=True)
+        raise Problem("timeout", f"planning the agents took more than {PLANNING_S:g} s: use kv uses")

@@ -13,7 +13,7 @@ from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.use import WRITES, Use
 from kvagents.framework.running.edits import read_surroundings
 from kvagents.framework.running.lint import known_names, lint, named_paths
-from kvagents.framework.running.survey import Survey, survey
+from kvagents.framework.running.survey import Survey, survey, without_rules
 from kvagents.framework.tree.reads import value_at
 from kvnode.client import Client, Refused
 from kvnode.core.path import ROOT, Path, PathError, Pattern
@@ -32,7 +32,13 @@ class Linter:
     """Plans the agents in `entries`, and finds the warnings at, below and above `top`. Pure."""
 
     def __init__(
-        self, entries: Mapping[Path, Any], top: Path, *, is_house: bool, job_hosts: Collection[str] = ()
+        self,
+        entries: Mapping[Path, Any],
+        top: Path,
+        *,
+        is_house: bool,
+        job_hosts: Collection[str] = (),
+        earlier: Survey | None = None,
     ) -> None:
         self._job_hosts: Final = job_hosts
         self._entries: Final = entries
@@ -40,8 +46,7 @@ class Linter:
         self._is_house: Final = is_house
         # Rules take longest to plan, and matter to other agents only if they provide a name that is missing.
         self._has_rules: Final = top.is_below(_RULES) or _RULES.is_below(top)
-        planned = {path: entry for path, entry in entries.items() if self._has_rules or not path.is_below(_RULES)}
-        self._surveyed: Final = survey(planned)
+        self._surveyed: Final = survey(entries if self._has_rules else without_rules(entries), earlier=earlier)
 
     def names(self) -> set[str]:
         """Return the paths and patterns that entries name and no agent provides. The tree may have them."""
