@@ -9,7 +9,7 @@ import hashlib
 import math
 import os
 import signal
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -19,6 +19,7 @@ import msgspec
 from kvagents.framework.running.server import Launch
 from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.host.lineup import WATCHER, Watched
+from kvhouse.programs.plain_rules import is_ordinary, plain_rules
 from kvhouse.upkeep.health import LOOK_S, HealthReporter
 from kvhouse.upkeep.removal import removal_error
 from kvnode.client import Change, Client, KvError, Reading, Uptodate, connect
@@ -34,38 +35,53 @@ _WIRING: Final = frozenset({"type", "entrance", "contacts", "members"})
 """The annotations that make an agent read or write further values, as for a door."""
 
 
-def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
-    """Identify the record of the last apply and those entries by people on which agents' rights depend."""
-    watched = filter(_is_watched, entries.values())
-    dots = sorted(str(one.dot) for one in watched if not is_by_its_agent(one))
-    return hashlib.sha256(" ".join(dots).encode()).hexdigest()[:16]
+def fingerprint(entries: Mapping[Path, Reading | Change], *, skip_plain_rules: bool) -> str:
+    """Identify the record of the last apply and those entries by people on which agents and their rights depend."""
+    plain = plain_rules({path: entry.value for path, entry in entries.items()}) if skip_plain_rules else set()
+    watched = (entry for entry in entries.values() if _is_watched(entry) and entry.path not in plain)
+    marks = [str(entry.dot) for entry in watched if not is_by_its_agent(entry)]
+    marks += {str(path[2]) for path in plain}  # an agent's first rule starts it, and its last one stops it
+    return hashlib.sha256(" ".join(sorted(marks)).encode()).hexdigest()[:16]
 
 
 def _is_watched(entry: Reading | Change) -> bool:
     if entry.path.is_below(ABOUT):
-        return isinstance(entry.value, dict) and not _WIRING.isdisjoint(entry.value)
+        is_wiring = isinstance(entry.value, dict) and not _WIRING.isdisjoint(entry.value)
+        return is_wiring or not is_ordinary(entry.path[len(ABOUT) :])
     return entry.path == RECORD or entry.path[0] == "agent"
 
 
 def launch(
-    socket: str, seen: str, supervisor: int, watched: Mapping[str, Any], unadmitted: Collection[str] = ()
+    socket: str,
+    seen: str,
+    supervisor: int,
+    watched: Mapping[str, Any],
+    unadmitted: Collection[str] = (),
+    skip_plain_rules: bool = False,
 ) -> Launch:
     """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on.
 
     It is also woken when one of the `unadmitted` agents gets its rights.
     """
-    serve = partial(_serve, socket, seen, supervisor, msgspec.convert(watched, Watched), unadmitted)
+    watch = partial(_watch, seen=seen, supervisor=supervisor, skip_plain_rules=skip_plain_rules)
+    serve = partial(_serve, socket, watch, supervisor, msgspec.convert(watched, Watched), unadmitted)
     return Launch(WATCHER, "warning", serve)
 
 
-async def _serve(socket: str, seen: str, supervisor: int, watched: Watched, unadmitted: Collection[str]) -> None:
+async def _serve(
+    socket: str,
+    watch: Callable[[Client], Awaitable[None]],
+    supervisor: int,
+    watched: Watched,
+    unadmitted: Collection[str],
+) -> None:
     async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
         tasks.start_soon(HealthReporter(client, socket, watched).run)
         tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], supervisor)
         tasks.start_soon(_watch_removal, client, watched, supervisor)
         for agent in unadmitted:
             tasks.start_soon(_watch_admission, client, agent, supervisor)
-        await _watch(client, seen, supervisor)
+        await watch(client)
 
 
 async def _watch_admission(client: Client, agent: str, supervisor: int) -> None:
@@ -101,7 +117,7 @@ async def _wait_for_files(missing: Collection[str], supervisor: int) -> None:
             await anyio.sleep(RETRY_S)
 
 
-async def _watch(client: Client, seen: str, supervisor: int) -> None:
+async def _watch(client: Client, *, seen: str, supervisor: int, skip_plain_rules: bool) -> None:
     entries: dict[Path, Change] = {}
     is_complete = False
     async with client.follow(["agent.#", f"{ABOUT}.#", str(RECORD)]) as stream:
@@ -112,6 +128,6 @@ async def _watch(client: Client, seen: str, supervisor: int) -> None:
                     entries.pop(item.path, None)
                 elif isinstance(item, Change):
                     entries[item.path] = item
-            if is_complete and fingerprint(entries) != seen:
+            if is_complete and fingerprint(entries, skip_plain_rules=skip_plain_rules) != seen:
                 os.kill(supervisor, signal.SIGUSR1)
                 await anyio.sleep(QUIET_S)

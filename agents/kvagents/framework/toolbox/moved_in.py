@@ -48,7 +48,7 @@ _PARTS: Final = {
     "water_heater": _TEMPERATURES,
 }
 """For each domain, the attributes whose parts have other names."""
-_DEVICE_DOMAINS: Final = frozenset({
+DEVICE_DOMAINS: Final = frozenset({
     "binary_sensor", "button", "climate", "cover", "event", "fan", "light", "lock", "number", "select", "sensor",
     "siren", "switch", "text", "valve", "water_heater",
 })  # fmt: skip
@@ -98,7 +98,7 @@ def namesakes(path: Path) -> set[str]:
 
     An agent gets the rights for these paths only, so that a device cannot claim those of the front door.
     """
-    if entity_at(path) is None or path[1] not in _DEVICE_DOMAINS:
+    if entity_at(path) is None or path[1] not in DEVICE_DOMAINS:
         return set()
     words = str(path[2]).split("_")
     return {"_".join(words[:count]) for count in range(1, len(words) + 1)}
