@@ -345,7 +345,7 @@ class _Compiler:
 
 def _loaded(name: str) -> AgentKind[Any] | None:
     try:
-        return registry.load(name)
+        return registry.load(name, to_plan=True)
     except registry.RegistryError:  # the checks report it
         return None
 

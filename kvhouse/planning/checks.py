@@ -218,7 +218,7 @@ def _across_rules(entries: Mapping[Path, Any], found: Survey) -> Iterator[Proble
     sources = {SOURCES / path: source.value() for path, source in found.points.items()}
     sources |= {path: value for path, value in entries.items() if path.is_below(ABOUT)}
     reported = {problem.path for problem in found.problems}
-    for problem in registry.load("rules").plan(Config(RULES, own, sources)).problems:
+    for problem in registry.load("rules", to_plan=True).plan(Config(RULES, own, sources)).problems:
         if problem.code == "conflict" and problem.path not in reported:
             yield problem
 

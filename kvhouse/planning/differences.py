@@ -91,7 +91,7 @@ def decided(entries: Mapping[Path, Any]) -> dict[Path, Any]:
     configured = {path: without_state(path, value) for path, value in entries.items()}
     for root, own in by_agent(configured).items():
         with suppress(registry.RegistryError):
-            decisions = registry.load(str(root[1])).decisions(root, own)
+            decisions = registry.load(str(root[1]), to_plan=True).decisions(root, own)
             configured = {path: value for path, value in configured.items() if path not in own} | dict(decisions)
     return configured
 

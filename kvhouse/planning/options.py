@@ -78,7 +78,7 @@ def _try(program: Description) -> None:
         launch_of(program)
     else:
         with suppress(registry.RegistryError):  # reported with the agent's entries
-            files = {option.key for option in registry.load(program.kind).options}.intersection(FILES)
+            files = {option.key for option in registry.load(program.kind, to_plan=True).options}.intersection(FILES)
             options = {key: value for key, value in program.options.items() if key not in files}
             launch_of(msgspec.structs.replace(program, options=options))
 

@@ -70,7 +70,7 @@ def _needs_of(name: str, program: Description, agents: Mapping[Path, Mapping[Pat
         without_key = Description(NODE, "", program.options | {"insecure": True, "mdns": False})
         return "the node", needs_of_node(node_settings(without_key).config)
     if program.name:
-        kind = registry.load(program.kind)
+        kind = registry.load(program.kind, to_plan=True)
         machine = machine_of(kind, program.name, option_texts(program))
         return name, needs_of_agent(kind, program.name, agents.get(root_of(name), {}), machine)
     server = folder_kind(program)

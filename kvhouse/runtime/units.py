@@ -57,7 +57,7 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
                 _address_command(one) if is_address else [*start, *command_line(one)],
                 user,
                 homes,
-                registry.load(one.kind).devices if one.name else (),
+                registry.load(one.kind, to_plan=True).devices if one.name else (),
                 groups,
                 of_house=True,
                 mounts=[(str(layout.socket_of(user_of_program(one)).parent), str(MOUNTED))],

@@ -12,7 +12,7 @@ from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
 READING = f"{DRIVING}.group_reading"
 BUGS = {
     "a computed value outlives its rules": Bug(
-        20, "derived_is_true", {"kvagents.rules.agent.computed_entries": returns({})}
+        20, "derived_is_true", {"kvagents.rules.agent.Rules.computed": returns({})}
     ),
     "a lost lamp counts": Bug(5, "derived_has_grounds", {f"{READING}._doubt_about": returns(None)}),
     "a group misses its lamps": Bug(5, "derived_is_true", {f"{READING}._known_to_be_on": returns(set())}),

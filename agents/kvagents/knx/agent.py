@@ -30,7 +30,6 @@ from kvagents.framework import (
     network_bus,
     valid_text,
 )
-from kvagents.knx.bus import connected
 from kvagents.knx.config import (
     EVENT,
     SEND,
@@ -43,11 +42,6 @@ from kvagents.knx.config import (
     parse_host,
     plan,
 )
-from kvagents.knx.exchange import Exchange, send_source
-from kvagents.knx.keys import secrets_of
-from kvagents.knx.point import ServedPoint
-from kvagents.knx.special_points import served
-from kvagents.knx.telegrams import keep_log
 from kvnode.core.path import Path
 from kvnode.model.literals import MISFIT
 
@@ -63,6 +57,10 @@ class Knx(AgentKind[Binding]):
         Option("host", "HOST:PORT", "the KNX/IP gateway (default port 3671)", valid_text(parse_host)),
     )
     schema: ClassVar[str | None] = "agent-knx"
+    running_modules = tuple(
+        f"kvagents.knx.{name}" for name in ("bus", "exchange", "keys", "payloads", "special_points", "telegrams")
+    )
+    libraries = ("xknx",)
     # A duplicate telegram is harmless, but two agents that obey different commands make a lamp flicker.
     terms: ClassVar[Terms] = Terms(two_holders="unsafe")
 
@@ -80,10 +78,15 @@ class Knx(AgentKind[Binding]):
 
     def call_sources(self, spec: Binding) -> list[CallSource]:
         """The events that send single telegrams."""
+        from kvagents.knx.exchange import send_source
+
         return [send_source(spec)] if isinstance(spec, TelegramExchange) else []
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
         """Connect to a bus."""
+        from kvagents.knx.bus import connected
+        from kvagents.knx.keys import secrets_of
+
         bus = connection.spec
         assert isinstance(bus, Bus)
         return connected(bus, secrets_of(bus, machine))
@@ -128,6 +131,8 @@ class Knx(AgentKind[Binding]):
 
     def listen(self, path: Path, spec: Binding, link: Link) -> Callable[[], None]:
         """Write the telegrams of one group address to the tree."""
+        from kvagents.knx.point import ServedPoint
+
         assert isinstance(spec, KnxPoint)
         return ServedPoint(spec, link, link.shared).begin()
 
@@ -143,6 +148,10 @@ class Knx(AgentKind[Binding]):
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
         """Serve one group address, keep the log, exchange single telegrams, or send the time."""
+        from kvagents.knx.exchange import Exchange
+        from kvagents.knx.special_points import served
+        from kvagents.knx.telegrams import keep_log
+
         if isinstance(spec, TelegramLog):
             await keep_log(spec, link, link.shared)
         elif isinstance(spec, TelegramExchange):

@@ -10,32 +10,28 @@ numbers             the number, in the unit of the type
 other structures    a map, such as ``{"red": 255, "green": 0, "blue": 0}``
 lists of choices    the name of the choice in lower case, such as ``comfort``
 =================== ==================================================================================
+
+Importing xknx takes a fifth of a second, so the usual addresses and types are parsed without it.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import date, datetime, time
-from enum import Enum
 from functools import lru_cache
-from typing import Any, Final
-
-from xknx.dpt.dpt import DPTBase, DPTComplex, DPTComplexData
-from xknx.dpt.dpt_10 import KNXTime
-from xknx.dpt.dpt_11 import KNXDate
-from xknx.dpt.dpt_19 import KNXDateTime
-from xknx.dpt.payload import DPTArray, DPTBinary
-from xknx.exceptions import ConversionError, CouldNotParseAddress, CouldNotParseTelegram
-from xknx.telegram.address import GroupAddress
-from xknx.telegram.address_filter import AddressFilter
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from kvagents.framework import is_number
 from kvnode.model.kinds import Kind, kinds
 
-Payload = DPTArray | DPTBinary
+if TYPE_CHECKING:
+    from xknx.dpt.payload import DPTArray, DPTBinary
 
+Payload: TypeAlias = "DPTArray | DPTBinary"
+
+_THREE_LEVELS: Final = re.compile(r"(3[01]|[0-2]?[0-9])/([0-7])/(25[0-5]|2[0-4][0-9]|[01]?[0-9]?[0-9])")
+_OF_DEVICES: Final = ("3.007", "3.008", "17.001", "18.001", "20.102", "232.600")
+"""The usual types that no kind has: those of dimmers, blinds, scenes, thermostats and colours."""
 _NUMBER: Final = re.compile(r"(?:DPS?T[- ]?)?(\d+)(?:[.-](\d+))?", re.IGNORECASE)
 _BINARY: Final = "1"
 _USUAL: Final = {
@@ -61,19 +57,33 @@ def type_number(given: Any) -> str:
 def _type_number(text: str) -> str:
     found = _NUMBER.fullmatch(text)
     if found is None:
+        from xknx.dpt.dpt import DPTBase
+
         named = DPTBase.parse_transcoder(text) or DPTBase.parse_transcoder(text.lower().replace(" ", "_"))
         if named is None or named.dpt_main_number is None:
             raise ValueError(f"expected a data point type such as 9.001 or temperature, not {text!r}")
         return named.dpt_number_str()
     main, sub = found[1], found[2]
     number = str(int(main)) if sub is None else f"{int(main)}.{int(sub):03}"
-    if main.lstrip("0") != _BINARY and DPTBase.parse_transcoder(number) is None:
-        raise ValueError(f"the data point type {number} is not known")
+    if main.lstrip("0") != _BINARY and number not in usual_types():
+        from kvagents.knx.payloads import transcoder_of
+
+        transcoder_of(number)
     return number
+
+
+def usual_types() -> set[str]:
+    """Return the types that are known to exist without asking xknx."""
+    return {*_OF_DEVICES, *(kind.knx.type for kind in kinds().values() if kind.knx is not None)}
 
 
 def address_number(text: str) -> int:
     """A group address, ``1/2/3``, ``1/234`` or a plain number, as its 16 bits. Raises ValueError."""
+    if levels := _THREE_LEVELS.fullmatch(text):
+        return int(levels[1]) << 11 | int(levels[2]) << 8 | int(levels[3])
+    from xknx.exceptions import CouldNotParseAddress
+    from xknx.telegram.address import GroupAddress
+
     try:
         return GroupAddress(text).raw
     except CouldNotParseAddress:
@@ -82,6 +92,10 @@ def address_number(text: str) -> int:
 
 def address_pattern(text: str) -> str:
     """Check a pattern of group addresses, such as ``1/2/*`` or ``1/2/3-6``. Raises ValueError."""
+    from xknx.exceptions import ConversionError
+    from xknx.telegram.address import GroupAddress
+    from xknx.telegram.address_filter import AddressFilter
+
     try:
         AddressFilter(text).match(GroupAddress(1))
     except (ConversionError, ConnectionError, ValueError):
@@ -130,19 +144,22 @@ class Datapoint:
     def decode(self, payload: Payload) -> Any:
         """Decode a payload. Raises ValueError."""
         if self.is_binary:
-            if not isinstance(payload, DPTBinary):
+            if not isinstance(payload.value, int):
                 raise ValueError(f"it has {len(payload.value)} bytes, not the one bit of type {self.number}")
             return bool(payload.value) != self.inverted
-        try:
-            value = _transcoder(self.number).from_knx(payload)
-        except (ConversionError, CouldNotParseTelegram) as error:
-            raise ValueError(f"it is not of type {self.number}: {_reason(error)}") from None
-        if isinstance(value, (int, float)) and not isinstance(value, (bool, Enum)):
+        from kvagents.knx.payloads import decoded
+
+        value = decoded(self.number, payload)
+        if isinstance(value, (int, float)) and not isinstance(value, bool):
             return self._inverted(value if (self.scale, self.offset) == (1, 0) else value * self.scale + self.offset)
-        return _plain(value)
+        return value
 
     def encode(self, value: Any) -> Payload:
         """Encode a value. Raises ValueError."""
+        from xknx.dpt.payload import DPTBinary
+
+        from kvagents.knx.payloads import encoded
+
         if self.is_binary:
             if not isinstance(value, (bool, int)) or value not in (0, 1):
                 raise ValueError(f"expected true or false, not {value!r}")
@@ -151,52 +168,7 @@ class Datapoint:
             value = self._inverted(value)
             if (self.scale, self.offset) != (1, 0):
                 value = (value - self.offset) / self.scale
-        transcoder = _transcoder(self.number)
-        try:
-            return transcoder.to_knx(_structure(transcoder, value))
-        except (ConversionError, ValueError, TypeError, KeyError, AttributeError) as error:
-            raise ValueError(f"{value!r} does not fit the type {self.number}: {_reason(error)}") from None
+        return encoded(self.number, value)
 
     def _inverted(self, value: float) -> float:
         return 100 - value if self.inverted else value
-
-
-@lru_cache(512)
-def _transcoder(number: str) -> type[DPTBase]:
-    found = DPTBase.parse_transcoder(number)
-    if found is None:
-        raise ValueError(f"the data point type {number} is not known")
-    return found
-
-
-def _plain(value: Any) -> Any:
-    if isinstance(value, Enum):
-        return value.name.lower()
-    if isinstance(value, KNXTime):
-        return value.as_time().isoformat()
-    if isinstance(value, KNXDate):
-        return value.as_date().isoformat()
-    if isinstance(value, KNXDateTime):
-        found = value.as_datetime()
-        return found.astimezone() if found.tzinfo is None else found
-    if isinstance(value, DPTComplexData):
-        return {key: _plain(part) for key, part in value.as_dict().items()}
-    return value
-
-
-def _structure(transcoder: type[DPTBase], value: Any) -> Any:
-    """Convert a value to the structure that xknx expects."""
-    if not issubclass(transcoder, DPTComplex):
-        return value
-    kind = transcoder.data_type
-    if kind is KNXTime and isinstance(value, str):
-        return KNXTime.from_time(time.fromisoformat(value))
-    if kind is KNXDate and isinstance(value, str):
-        return KNXDate.from_date(date.fromisoformat(value))
-    if kind is KNXDateTime and isinstance(value, datetime):
-        return KNXDateTime.from_datetime(value.astimezone().replace(tzinfo=None))
-    return kind.from_dict(value) if isinstance(value, Mapping) else value
-
-
-def _reason(error: Exception) -> str:
-    return str(getattr(error, "description", error)).partition("\n")[0] or type(error).__name__

@@ -13,9 +13,6 @@ from kvagents.modbus.serve import NoSuchAddress, Port
 from kvagents.modbus.served_config import Served, ServedPoint
 from kvnode.data.errors import Severity
 
-LISTEN: Final = "listen"
-"""The local option that holds the listening address."""
-
 
 class TreeUnit:
     """A unit that presents tree values as registers.

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 
 from kvagents.framework import AttributeProblem, Config, Failed, Link, Lost
-from kvagents.modbus.bus import Master, NoAnswer
 from kvagents.modbus.config import Line, read_line, read_register
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.registers import Register, ValueProblem
-from kvagents.modbus.writes import write_words
 from kvnode.core.path import Path
+
+if TYPE_CHECKING:
+    from kvagents.modbus.bus import Master
 
 UPKEEP: Final = "upkeep"
 """The name of the binding, below the entry of its device."""
@@ -62,6 +63,9 @@ def _chore(given: Mapping[str, Any]) -> Chore:
 
 async def keep_up(upkeep: Upkeep, master: Master, link: Link) -> None:
     """Do the chores until cancelled. They start afresh when the unit may have restarted."""
+    from kvagents.modbus.bus import NoAnswer
+    from kvagents.modbus.writes import write_words
+
     unit = upkeep.chores[0].register.unit
     due = dict.fromkeys(upkeep.chores, 0.0)
     failures: dict[Chore, Failed] = {}

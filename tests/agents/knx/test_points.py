@@ -53,7 +53,7 @@ def wire(monkeypatch: pytest.MonkeyPatch) -> Wire:
             yield made.connection
             tasks.cancel_scope.cancel()
 
-    monkeypatch.setattr(agent, "connected", connected)
+    monkeypatch.setattr("kvagents.knx.bus.connected", connected)
     return made
 
 

@@ -85,7 +85,7 @@ class SecuredWire(Wire):
         self._key = keyring.get_data_secure_group_keys()[ADDRESS]
         self._keyring = keyring if has_keyring else None
         self.data_secure = DataSecure.init_from_keyring(keyring) if has_keyring else None
-        monkeypatch.setattr(agent, "connected", self._connected)
+        monkeypatch.setattr("kvagents.knx.bus.connected", self._connected)
 
     @asynccontextmanager
     async def _connected(self, bus: Bus, secrets: Any) -> AsyncIterator[KnxConnection]:

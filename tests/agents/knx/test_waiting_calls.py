@@ -9,7 +9,7 @@ import pytest
 
 from kvagents.framework import Lost
 from kvagents.framework.tree import calls
-from kvagents.knx import agent
+from kvagents.knx import bus as knx_bus
 from tests.agents.knx.test_points import Wire, running, wire
 from tests.support.virtual_node import VirtualNode, anyio_backend
 
@@ -21,14 +21,14 @@ BUS = {"routing": True, "sends": ["5/2/1"]}
 @pytest.fixture
 async def plugged_in(wire: Wire, monkeypatch: pytest.MonkeyPatch) -> anyio.Event:
     event = anyio.Event()
-    connected = agent.connected
+    connected = knx_bus.connected
 
     def connect_if_plugged_in(*arguments: Any) -> Any:
         if not event.is_set():
             raise Lost("unreachable", "no answer")
         return connected(*arguments)
 
-    monkeypatch.setattr(agent, "connected", connect_if_plugged_in)
+    monkeypatch.setattr(knx_bus, "connected", connect_if_plugged_in)
     return event
 
 

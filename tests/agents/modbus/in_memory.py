@@ -76,7 +76,7 @@ def device(monkeypatch: pytest.MonkeyPatch) -> Device:
         made.connections += 1
         yield made
 
-    monkeypatch.setattr(agent, "open_master", open_master)
+    monkeypatch.setattr("kvagents.modbus.bus.open_master", open_master)
     return made
 
 

@@ -48,7 +48,7 @@ def device(monkeypatch):
     async def open_master(line, tls):
         yield made
 
-    monkeypatch.setattr(agent, "open_master", open_master)
+    monkeypatch.setattr("kvagents.modbus.bus.open_master", open_master)
     return made
 
 

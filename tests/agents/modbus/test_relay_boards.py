@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import anyio
 import pytest
 
-from kvagents.modbus import agent
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import Line
 from tests.agents.energy.conftest import anyio_backend
@@ -58,7 +57,7 @@ async def board(request, monkeypatch):
     async def open_master(line, tls):
         yield board
 
-    monkeypatch.setattr(agent, "open_master", open_master)
+    monkeypatch.setattr("kvagents.modbus.bus.open_master", open_master)
     return board
 
 

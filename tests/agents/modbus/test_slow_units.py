@@ -8,7 +8,6 @@ import anyio
 import pytest
 
 from kvagents.framework.driving.pending_writes import OBEY_S
-from kvagents.modbus import agent
 from kvagents.modbus.bus import Master, Refused
 from kvagents.modbus.commands.lines import points_of
 from kvagents.modbus.config import Line
@@ -60,7 +59,7 @@ async def unit(monkeypatch):
     async def open_master(line, tls):
         yield gateway
 
-    monkeypatch.setattr(agent, "open_master", open_master)
+    monkeypatch.setattr("kvagents.modbus.bus.open_master", open_master)
     return gateway
 
 

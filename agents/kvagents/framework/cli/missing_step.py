@@ -35,7 +35,7 @@ async def see_to_agents(
         return  # it sees too little to tell
     for kind, name in sorted({(str(path[1]), str(path[2])) for path in written}):
         try:
-            agent = Candidate(registry.load(kind), name)
+            agent = Candidate(registry.load(kind, to_plan=True), name)
         except registry.RegistryError:
             continue  # it runs on a machine that has its libraries
         if is_house:

@@ -181,7 +181,7 @@ def _edited(before: Wiring, edit: Edit) -> dict[Path, Any]:
     for root, own in by_agent(entries).items():
         if root in touched:
             with suppress(registry.RegistryError):
-                settled = registry.load(str(root[1])).settled(root, own, entries)
+                settled = registry.load(str(root[1]), to_plan=True).settled(root, own, entries)
                 entries = {path: value for path, value in entries.items() if path not in own} | dict(settled)
     vacated = requested_places(before.entries) - requested_places(entries)
     for path in [path for path in entries if path.is_below(SOURCES)]:

@@ -9,7 +9,9 @@ An entry point's name is the agent's kind, its object a subclass of
 
 from __future__ import annotations
 
+from importlib import import_module
 from importlib.metadata import EntryPoint
+from importlib.util import find_spec
 from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
@@ -27,14 +29,19 @@ def known() -> dict[str, EntryPoint]:
     return {entry.name: entry for entry in installed(GROUP)}
 
 
-def load(kind: str) -> AgentKind[Any]:
-    """Load and instantiate an agent kind. Raises :class:`RegistryError`."""
+def load(kind: str, *, to_plan: bool = False) -> AgentKind[Any]:
+    """Load and instantiate an agent kind. It takes fewer modules `to_plan`. Raises :class:`RegistryError`."""
     found = known()
     entry = found.get(kind)
     if entry is None:
         raise RegistryError(f"there is no agent {kind!r}; installed are: {', '.join(found) or 'none'}")
     try:
         loaded = entry.load()
+        for library in getattr(loaded, "libraries", ()):
+            if find_spec(library) is None:
+                raise ModuleNotFoundError(f"No module named {library!r}", name=library)
+        for module in () if to_plan else getattr(loaded, "running_modules", ()):
+            import_module(module)
     except Exception as error:
         # A third-party package may raise anything on import.
         why = complaint(entry, error)

@@ -147,7 +147,7 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: S
     agents = {root: dict[Path, Any]() for root in more} | by_agent(entries)
     for root in sorted(agents, key=lambda root: root.key):
         try:
-            found.kinds[root] = registry.load(str(root[1]))
+            found.kinds[root] = registry.load(str(root[1]), to_plan=True)
         except registry.RegistryError as error:
             found.problems.append(Problem(root, str(error)))
     devices = AnnotatedDevices(entries)
