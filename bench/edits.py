@@ -165,7 +165,8 @@ class Hotel:
         """Check and save a new rule, as the editor does."""
         path = f"agent.rules.house.made{self._random.getrandbits(32)}"
         place = f"home.room{self._random.randrange(self._rooms)}"
-        entry = {"in": place, "while": "humidity > 70", "do": {"fan": True}, "else": {"fan": False}}
+        condition = f"humidity > {self._random.uniform(60, 90):.4f}"  # the editor refuses a rule that exists
+        entry = {"in": place, "while": condition, "do": {"fan": True}, "else": {"fan": False}}
         verdict = await self.page("calls/rules.check", {"path": path, "entry": entry})
         assert "problem" not in verdict, verdict
         assert (await self.page("edits", {"writes": [{"path": path, "value": entry, "expect": []}]}))["done"]
