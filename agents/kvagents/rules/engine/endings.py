@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from kvagents.framework import Config
@@ -34,7 +35,8 @@ def next_paths(stored: StoredStates, config: Config, rules: Mapping[Path, Rule])
     new = {}
     for path in config:
         if path in rules:
-            new[path] = Fingerprint.of(rules[path])
+            rule = rules[path]
+            new[path] = config.memo.get((Fingerprint, path), {id(rule): rule}, partial(Fingerprint.of, rule))
         elif is_rule(config.own(path)) or (path in stored and not config.has_below(path)):
             new[path] = Fingerprint.of_entry(config.own(path))
     return successors({path: _fingerprint_in(entry) for path, entry in stored.items()}, new)

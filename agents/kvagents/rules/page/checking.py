@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
+from kvagents.framework.planning.memo import Memo
 from kvagents.framework.tree.reads import entries_below, reading_at
 from kvagents.rules.checking.checks import problems_of, read_plan
 from kvagents.rules.page.reading import read_form
@@ -16,7 +17,7 @@ from kvagents.rules.page.shapes import Branch, Form, OtherAction, WrittenCause
 from kvagents.rules.page.wording.complaints import complaint
 from kvagents.rules.page.wording.sentences import Meaning, meanings
 from kvagents.rules.page.writing import edited
-from kvagents.rules.parsing.catalogue import Catalogue, surroundings
+from kvagents.rules.parsing.catalogue import catalogue_of, surroundings
 from kvagents.rules.parsing.files import merged
 from kvagents.rules.parsing.language import CAUSES
 from kvagents.rules.parsing.names import Names
@@ -29,17 +30,28 @@ from kvnode.data.text.value_text import parse_json, to_data
 from kvnode.data.text.yamlout import to_flow, to_yaml
 
 
+class _LastCheck:
+    """The rules as the last check has parsed them, for any visitor. The editor checks after each keystroke."""
+
+    memo: Memo | None = None
+
+
+_LAST_CHECK: Final = _LastCheck()
+
+
 class Draft(NamedTuple):
     """The place of a rule that is being edited, among the entries of its agent."""
 
     path: Path
     entries: Mapping[Path, Any]
     tree: Mapping[Path, Any]
+    memo: Memo | None = None
 
     def config(self, entry: Mapping[str, Any]) -> Config:
         """Return the agent's configuration with this rule in it, running."""
         running = {key: value for key, value in entry.items() if key != "paused"} | {"enabled": True}
-        return Config(Path(self.path[: len(RULES) + 1]), merged(self.entries, {self.path: running}), self.tree)
+        entries = merged(self.entries, {self.path: running})
+        return Config(Path(self.path[: len(RULES) + 1]), entries, self.tree, memo=self.memo)
 
     def form(self, entry: Mapping[str, Any]) -> Form | None:
         """Return the form of an entry, if it has one."""
@@ -57,7 +69,7 @@ class Draft(NamedTuple):
 
     def complaints(self, messages: Iterable[str]) -> list[dict[str, Any]]:
         """Word the messages of the check."""
-        catalogue = Catalogue(self.config({}), self.path)
+        catalogue = catalogue_of(self.config({}))
         return [complaint(catalogue, message) for message in messages]
 
     def twin(self, entry: Mapping[str, Any]) -> Path | None:
@@ -70,6 +82,7 @@ class Draft(NamedTuple):
     def check(self, entry: Mapping[str, Any]) -> tuple[Plan[Rule], list[Problem]]:
         """Return the agent's plan with this rule, and the rule's problems."""
         plan = read_plan(self.config(entry))
+        _LAST_CHECK.memo = self.memo
         return plan, problems_of(plan, self.path)
 
 
@@ -81,7 +94,8 @@ class _FilledRecipe(msgspec.Struct):
 async def read_draft(client: Client, arguments: Mapping[str, Any]) -> Draft:
     """Read the surroundings of the rule at `path`. Raises Failed."""
     path = _path_of_rule(arguments)
-    return Draft(path, await entries_below(client, Path(path[: len(RULES) + 1])), await surroundings(client))
+    entries = await entries_below(client, Path(path[: len(RULES) + 1]))
+    return Draft(path, entries, await surroundings(client), Memo(_LAST_CHECK.memo))
 
 
 def _path_of_rule(arguments: Mapping[str, Any]) -> Path:
