@@ -8,7 +8,6 @@ from kvagents.framework import Failed
 from kvhouse.planning.applying import ApplyPlan
 from kvhouse.planning.checks import RULES
 from kvhouse.prompts import ask_first
-from kvhouse.trial import automations
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, complain
 from kvnode.client import Put
@@ -21,6 +20,8 @@ async def turn_off_automations(link: CommandSession, plan: ApplyPlan, folder: Fi
     present = plan.tree.values
     if not HouseTrial.of(present).is_on or HouseTrial.of({**checked.house.entries, **checked.foreign}).is_on:
         return
+    from kvhouse.trial import automations
+
     plans = (planned for root, planned in checked.survey.plans.items() if root.is_below(RULES))
     rules = [path for planned in plans for path in planned.plan.bindings]
     try:

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kvnode.service import compose
-from kvnode.service.compose_installer import ComposeInstaller, DemoInstaller
 from kvnode.service.install import Places
 from kvnode.service.installed_unit import InstalledUnit, typed, typed_systemctl
 from kvnode.service.installer import Installer
@@ -20,11 +19,11 @@ from kvnode.service.systemd_installer import SystemdInstaller
 
 def installer_for(places: Places) -> Installer:
     """Return the installer of the services in `places`."""
-    if places.compose_node:
-        return ComposeInstaller(places)
-    if os.environ.get(compose.DEMO_VARIABLE):
-        return DemoInstaller(places)
-    return SystemdInstaller(places)
+    if not (places.compose_node or os.environ.get(compose.DEMO_VARIABLE)):
+        return SystemdInstaller(places)
+    from kvnode.service.compose_installer import ComposeInstaller, DemoInstaller
+
+    return ComposeInstaller(places) if places.compose_node else DemoInstaller(places)
 
 
 class Installation:
