@@ -29,7 +29,7 @@ def installed(kinds: Kinds) -> Iterator[None]:
     known, load = registry.known(), registry.load
     with (
         patch.object(registry, "known", lambda: dict.fromkeys(kinds) | known),
-        patch.object(registry, "load", lambda name: kinds[name]() if name in kinds else load(name)),
+        patch.object(registry, "load", lambda name, **how: kinds[name]() if name in kinds else load(name, **how)),
     ):
         yield
 
