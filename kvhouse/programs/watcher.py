@@ -19,7 +19,7 @@ import msgspec
 from kvagents.framework.running.server import Launch
 from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.host.lineup import WATCHER, Watched
-from kvhouse.programs.plain_rules import is_ordinary, plain_rules
+from kvhouse.programs.plain_rules import RULES, is_ordinary, plain_rules
 from kvhouse.upkeep.health import LOOK_S, HealthReporter
 from kvhouse.upkeep.removal import removal_error
 from kvnode.client import Change, Client, KvError, Reading, Uptodate, connect
@@ -40,7 +40,8 @@ def fingerprint(entries: Mapping[Path, Reading | Change], *, skip_plain_rules: b
     plain = plain_rules({path: entry.value for path, entry in entries.items()}) if skip_plain_rules else set()
     watched = (entry for entry in entries.values() if _is_watched(entry) and entry.path not in plain)
     marks = [str(entry.dot) for entry in watched if not is_by_its_agent(entry)]
-    marks += {str(path[2]) for path in plain}  # an agent's first rule starts it, and its last one stops it
+    # An agent's first rule starts it, and its last one stops it.
+    marks += {str(path[2:3]) for path in entries if path.is_below(RULES)}
     return hashlib.sha256(" ".join(sorted(marks)).encode()).hexdigest()[:16]
 
 

@@ -187,7 +187,7 @@ class Config:
             self._texts_above[parent] = repr([self.root, *map(self.value, self.chain(path)[:-1])])
         inputs = {
             "above": self._texts_above[parent],
-            "entry": self.value(path),
+            "entry": repr(self.value(path)),
             "written": self.written.get(path),
             "context": context,
         }
