@@ -10,7 +10,7 @@ import msgspec
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
 from kvagents.framework.planning.memo import Memo
 from kvagents.framework.tree.reads import entries_below, reading_at
-from kvagents.rules.checking.checks import problems_of, read_plan
+from kvagents.rules.checking.checks import SCHEMA, problems_of, read_plan
 from kvagents.rules.page.reading import read_form
 from kvagents.rules.page.recipes import limit_of, made_by, recipe_of
 from kvagents.rules.page.shapes import Branch, Form, OtherAction, WrittenCause
@@ -25,6 +25,7 @@ from kvagents.rules.parsing.rule import RULES, Rule
 from kvnode.client import Client
 from kvnode.client.house import house_zone
 from kvnode.core.path import Path, PathError
+from kvnode.data.schemas import read_schema
 from kvnode.data.text import yaml_text
 from kvnode.data.text.value_text import parse_json, to_data
 from kvnode.data.text.yamlout import to_flow, to_yaml
@@ -162,13 +163,14 @@ async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
                 entry[key] = known
                 plan, problems = draft.check(entry)
     mistakes = [problem for problem in problems if not problem.is_warning]
+    mistakes += _mistakes_in_switches(draft, entry)
     if twin := draft.twin(entry):
         mistakes.append(Problem(draft.path, f"the same rule exists as {twin[-1]}"))
     if mistakes or draft.path not in plan.bindings:
         return {
             "entry": entry,
-            "problem": draft.complaints([mistakes[0].message if mistakes else "the rule is empty"])[0],
-            "is_unfinished": entry.keys().isdisjoint(CAUSES) or entry.keys().isdisjoint(("do", "else", "compute")),
+            "problem": draft.complaints([_with_key(mistakes[0]) if mistakes else "the rule is empty"])[0],
+            "is_unfinished": _is_unfinished(entry),
             "needs_place": any(problem.key == "place" for problem in mistakes),
         }
     rule = plan.bindings[draft.path]
@@ -180,12 +182,40 @@ async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     }
 
 
+def _mistakes_in_switches(draft: Draft, entry: Mapping[str, Any]) -> list[Problem]:
+    """Check ``enabled`` and ``paused``, which the check of a running rule does not see."""
+    switches = entry.keys() & {"enabled", "paused"}
+    if not switches:
+        return []
+    above = {path: given for path, given in draft.entries.items() if draft.path.is_below(path)}
+    plan = read_plan(Config(Path(draft.path[: len(RULES) + 1]), above | {draft.path: entry}, draft.tree))
+    return [problem for problem in problems_of(plan, draft.path) if problem.key in switches]
+
+
+def _with_key(problem: Problem) -> str:
+    return problem.message if problem.key is None else f"{problem.key}: {problem.message}"
+
+
+def _is_unfinished(entry: Mapping[str, Any]) -> bool:
+    """Return True if a rule lacks a cause or an action, and no misspelt attribute may stand for it."""
+    if entry.keys() - read_schema(SCHEMA)["properties"].keys():
+        return False
+    return entry.keys().isdisjoint(CAUSES) or entry.keys().isdisjoint(("do", "else", "compute"))
+
+
+def _from_text(text: str) -> dict[str, Any]:
+    entry, *others = [document for document in yaml_text.load_all(text) if document is not None] or [{}]
+    if others:
+        raise ValueError("the text has several documents: remove the line ---")
+    if not isinstance(entry, dict):
+        raise ValueError("expected attributes such as when: and do:")
+    return entry
+
+
 def _applied(draft: Draft, arguments: Mapping[str, Any]) -> dict[str, Any]:
     entry = arguments["entry"]
     if isinstance(arguments.get("text"), str):
-        entry = next(yaml_text.load_all(arguments["text"]), None) or {}
-        if not isinstance(entry, dict):
-            raise ValueError("expected attributes such as when: and do:")
+        entry = _from_text(arguments["text"])
     elif arguments.get("recipe") is not None:
         recipe = msgspec.convert(arguments["recipe"], _FilledRecipe)
         entry = entry | made_by(recipe.name, recipe.blanks)
