@@ -66,6 +66,8 @@ DEVICES: Final[Mapping[str, Mapping[str, Mapping[str, Any]]]] = {
     "scene": {"number": {"dpt": "17.001"}},
 }
 """The parts of each multi-address device, with their default attributes."""
+MEASUREMENTS: Final = ("temperature", "valve")
+"""The parts that a thermostat sends by itself. Their telegrams do not mean that a person has operated it."""
 STATE: Final = "_state"
 EVENT: Final = Path(("home", "knx", "event"))
 SEND: Final = Path(("home", "knx", "send"))
@@ -142,7 +144,7 @@ class KnxPoint:
     confirm: bool = True
     """If True, a command waits for the actuator to report it at `state_address`."""
     siblings: tuple[Path, ...] = ()
-    """The entries of the other parts of its device."""
+    """The entries of the other parts of its device, which a telegram to `address` operates too."""
     reset_after_s: float = 0.0
     travel: Travel | None = None
     shift: Shift | None = None
@@ -371,7 +373,7 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
         read_s=None if read is False else DEFAULT_READ_S if read is True else float(read),
         cooldown_s=float(attributes.get("cooldown", 0)),
         confirm=attributes.get("confirm", meaning != "cover"),
-        siblings=() if device is None else tuple(path.parent / part for part in DEVICES[device] if part != path[-1]),
+        siblings=_siblings_of(path, device),
         reset_after_s=_read_reset(own, datapoint, has_input=input is not None),
         travel=_read_travel(own, meaning, has_input=input is not None),
         shift=_read_shift(own, address, is_reported=input is not None and state != address),
@@ -426,6 +428,12 @@ def _device_of(config: Config, path: Path) -> str | None:
     """Return the type of the map that the entry at `path` is a part of."""
     above = config.own(config.parent(path))
     return next((type for type in DEVICES if type in above and path[-1] in DEVICES[type]), None)
+
+
+def _siblings_of(path: Path, device: str | None) -> tuple[Path, ...]:
+    if device is None or path[-1] in MEASUREMENTS:
+        return ()
+    return tuple(path.parent / part for part in DEVICES[device] if part != path[-1])
 
 
 def _as_part(details: Details, point: Path, path: Path, device: str | None) -> Details:
