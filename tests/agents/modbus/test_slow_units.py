@@ -45,7 +45,7 @@ class Gateway(Master):
             self.reads += 1
             words = [self.words[request.address + offset] for offset in range(request.count)]
             return SimpleNamespace(bits=words, registers=words)
-        words = request.registers or request.bits
+        words = request.bits if request.function_code in (5, 15) else request.registers
         self.writes += words
         self._queue.append((anyio.current_time() + self.delay_s, enumerate(map(self.takes, words), request.address)))
         return None
