@@ -48,4 +48,4 @@ async def _freeze_start() -> None:
         await anyio.sleep(START_S)
         gc.freeze()
     finally:
-        gc.set_threshold(young, middle, old)
+        gc.set_threshold(gc.get_threshold()[0], middle, old)  # the program may have chosen its own first threshold
