@@ -25,7 +25,6 @@ EXPIRED_STEP_S: Final = 900
 """Points that expire anyway are made no closer than this."""
 DENSE: Final = 35 * DAY
 """Before this last stretch, points are made no closer than a minute."""
-IN_THE_LOG: Final = HOUR
 
 Reading = Callable[[random.Random, int], Any]
 
@@ -82,18 +81,19 @@ SORTS: Final = (
 def fill(folder: FilePath, now: int, seed: int) -> int:
     """Create the store, and return its size in bytes."""
     rng = random.Random(seed)
+    logged_since = now - now % HOUR - HOUR  # whole hours, on which prices change
     with closing(Store(folder, now)) as store:
         store.name((Path.parse(path), sort.about) for sort in SORTS for path in sort.paths)
         logged = []
         for sort in SORTS:
             first, *others = (store.series[Path.parse(path)] for path in sort.paths)
-            _record(store, first, sort, rng, range(now - DAYS * DAY, now - IN_THE_LOG, MONTH))
+            _record(store, first, sort, rng, range(logged_since - DAYS * DAY, logged_since, MONTH))
             edits.expire(store, first, now - KEEP)
-            while metering.settle(store, first, now - IN_THE_LOG):
+            while metering.settle(store, first, logged_since):
                 pass
             for series in others:
                 _copy(store, first, series)
-            for time in range(now - IN_THE_LOG, now, sort.step_s * SECOND):
+            for time in range(logged_since, now, sort.step_s * SECOND):
                 value = sort.reading(rng, time)
                 logged += [(series.path, time, value) for series in (first, *others)]
         store.append(now, logged)
