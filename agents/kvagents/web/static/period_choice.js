@@ -50,7 +50,8 @@ export function chosen(usual = "day") {
   const given = parameters();
   const period = periodOf(given.get("period") ?? "", wallNow()) ?? parsed(usual);
   const comparison = /** @type {const} */ (["before", "year"]).find((one) => one === given.get("compare")) ?? "";
-  return { period, comparison, earlier: earlier(period, comparison), isPresent: isPresent(period) };
+  const other = earlier(period, comparison);
+  return { period, comparison, earlier: other && other.start > 0 ? other : undefined, isPresent: isPresent(period) };
 }
 
 /** Change the choice. Back leaves the page instead of undoing each step. @param {{period?: string, compare?: string}} changes */

@@ -1,6 +1,6 @@
 // Draws lines with axes, by uPlot. The library is loaded on first use.
 
-import { nearest } from "./plot_lines.js";
+import { BAR_S, extentOf, nearest } from "./plot_lines.js";
 import { loadStyle, orReload } from "./reloading.js";
 import { household, locale, t } from "./words.js";
 import { houseZone } from "./zone.js";
@@ -18,7 +18,6 @@ const TICKS = [
   [60, CLOCK.join(""), "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
   [1, CLOCK.join(":{ss}"), "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
 ];
-const BAR_S = { hour: 3600, day: DAY, week: 7 * DAY, month: 28 * DAY, year: 365 * DAY };
 const BAR_SHARE = 0.85;
 
 /** @type {Promise<any> | null} */
@@ -166,10 +165,10 @@ export class Canvas {
 
   /** @type {(UPlot: any, lines: Drawn[], states?: string[]) => object} */
   #axes(UPlot, lines, states) {
-    const { period, form } = lines[0].line;
-    const end = Math.max(period.end, ...lines.map(({ line }) => period.start + line.period.end - line.period.start));
+    const { form } = lines[0].line;
+    const extent = extentOf(lines.map(({ line }) => line));
     /** @type {(plot: any, low: number, high: number) => number[]} */
-    const x = (_, low, high) => (this.isZoomed ? [low, high] : [period.start, end]);
+    const x = (_, low, high) => (this.isZoomed ? [low, high] : extent);
     /** @type {(plot: any, low: number, high: number) => number[]} */
     const y = (_, low, high) => {
       if (form === "bars") return [Math.min(low, 0), high > 0 ? high * 1.05 : 1];

@@ -19,6 +19,11 @@
  * @property {number[]} [covered] the share of each bar's time that has readings
  */
 
+const DAY = 86400;
+const TWO_MONTHS = 62 * DAY;
+/** The room that each bar gets. */
+export const BAR_S = { hour: 3600, day: DAY, week: 7 * DAY, month: 28 * DAY, year: 365 * DAY };
+
 /** @type {(column: Column, shown?: {scale: number, offset: number}) => Column} */
 const converted = (column, shown) =>
   shown ? column.map((value) => (value === null ? null : value * shown.scale + shown.offset)) : column;
@@ -49,10 +54,15 @@ export function lineOf(points, { shown, hasEnded }) {
 export function barsOf({ rows, by, period }, shown) {
   const seconds = (/** @type {string} */ time) => Date.parse(time) / 1000;
   const gains = rows.map((row) => row.value);
+  // A period may cut its first and last bar short. They get their room outside it.
+  const placeOf = (/** @type {Totals["rows"][0]} */ row, /** @type {number} */ at) => {
+    const half = Math.max(seconds(row.end) - seconds(row.start), BAR_S[by]) / 2;
+    return at ? seconds(row.start) + half : seconds(row.end) - half;
+  };
   return {
     form: "bars",
     times: rows.map((row) => seconds(row.start)),
-    places: rows.map((row) => (seconds(row.start) + seconds(row.end)) / 2),
+    places: rows.map(placeOf),
     values: converted(gains, shown && { scale: shown.scale, offset: 0 }),
     low: null,
     high: null,
@@ -63,11 +73,29 @@ export function barsOf({ rows, by, period }, shown) {
   };
 }
 
+/** Return the same date and time in the next year. All of 29 February goes to its end. @param {number} time */
+function aYearLater(time) {
+  const date = new Date(time * 1000);
+  if (date.getUTCMonth() === 1 && date.getUTCDate() === 29) date.setUTCHours(24, 0, 0, 0);
+  return date.setUTCFullYear(date.getUTCFullYear() + 1) / 1000;
+}
+
 /** Move the line of an earlier period onto another. The first bar goes beside the first bar. @type {(line: Line, onto: Line) => Line} */
 export function laidOver(line, onto) {
-  const shift = onto.period.start - line.period.start;
-  const places = line.places.map((place, at) => (line.form === "bars" ? onto.places[at] : undefined) ?? place + shift);
-  return { ...line, places };
+  const { start, end } = line.period;
+  const shift = onto.period.start - start;
+  // In a period of several months, a leap day must not move all later dates.
+  const keepsDates = end - start > TWO_MONTHS && aYearLater(start) === onto.period.start;
+  const moved = line.places.map((place) => (keepsDates ? aYearLater(place) : place + shift));
+  return { ...line, places: line.form === "bars" ? moved.map((place, at) => onto.places[at] ?? place) : moved };
+}
+
+/** Return the ends of an axis for the whole period of the first line, and all that is laid over it. @param {Line[]} lines */
+export function extentOf(lines) {
+  const { period, by } = lines[0];
+  const margin = by ? BAR_S[by] / 2 : 0;
+  const places = lines.flatMap((line) => line.places);
+  return [Math.min(period.start, Math.min(...places) - margin), Math.max(period.end, Math.max(...places) + margin)];
 }
 
 /** Return the position of the value that is drawn nearest to a place, or -1 if there is none. @type {(line: Line, place: number) => number} */

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { tableOf } from "../../../../agents/kvagents/web/static/history.js";
 import {
   barsOf,
+  extentOf,
   isDrawable,
   laidOver,
   lineOf,
@@ -63,6 +64,23 @@ test("an earlier month lies beside its namesake although February was longer", (
   const earlier = months(["2024-02", "2024-03", "2024-04"], [3, 4]);
   assert.deepEqual(laidOver(earlier, present).places, present.places);
   assert.deepEqual(laidOver(earlier, present).times, earlier.times);
+});
+
+test("a date lies on the same date of the next year, also after a leap day", () => {
+  const seconds = (day) => Date.parse(day) / 1000;
+  const year = (start, end) => ({ start: seconds(start), end: seconds(end) });
+  const places = ["2024-02-28", "2024-02-29T12:00Z", "2024-05-25"].map(seconds);
+  const moved = laidOver({ ...means(), places, period: year("2024", "2025") }, { period: year("2025", "2026") });
+  assert.deepEqual(moved.places, ["2025-02-28", "2025-03-01", "2025-05-25"].map(seconds));
+});
+
+test("bars that the period cuts short have as much room as the others", () => {
+  const edges = ["00:50", "01:00", "02:00", "02:10"].map((time) => `1970-01-01T${time}Z`);
+  const rows = edges.slice(1).map((end, at) => ({ start: edges[at], end, value: 1, unit: "kWh", covered: 1 }));
+  const bars = barsOf({ rows, by: "hour", period: { start: 3000, end: 7800 } });
+  assert.deepEqual(bars.places, [1800, 5400, 9000]);
+  assert.deepEqual(extentOf([bars]), [0, 10800]);
+  assert.deepEqual(extentOf([recorded([10], [1])]), [0, 100]);
 });
 
 test("a table has the house's days and times, and the earlier period first", () => {

@@ -18,7 +18,7 @@ export default {
   "Next period": "Nächster Zeitraum",
   "Compare with": "Vergleichen mit",
   "No comparison": "Kein Vergleich",
-  "Period before": "Zeitraum davor",
+  "Period before": "Vorperiode",
   "A year earlier": "Vorjahr",
   "Download CSV": "CSV laden",
   "This is too much for one file. Choose a shorter period.":
