@@ -28,7 +28,7 @@ ARGUMENTS = {
     "path": Path.parse("a"), "value": 1, "writes": [Put("a", 1)], "change": {"b": 1}, "seconds": 60, "number": 1,
     "patterns": "a", "since": datetime.fromtimestamp(0, UTC), "name": "b", "records": [], "pattern": None, "depth": 1,
     "keys": [b""], "changes": Known(), "numbers": [1], "question": ("a",), "action": "Open",
-    "user": "eva", "take": list, "statements": [], "paths": [],
+    "user": "eva", "take": list, "statements": [], "paths": [Path.parse("a")],
     "welcome": None, "key": PrivateKey.generate(), "trust": [],
 }  # fmt: skip
 ENDLESS = {"watch", "follow", "events", "resume_watch", "link_changes", "keep"}
