@@ -50,6 +50,6 @@ def test_an_apply_that_removes_the_last_safety_rule_undoes_no_protection(real_ho
         house.write(text())
         assert "home.heater stays off" in house.kv("apply", "--yes", code=None)
         assert "nothing is held" in house.kv("holds", code=None)
-        assert "rules/house.leak" in house.kv("why", "home.heater")
+        assert "rule house.leak" in house.kv("why", "home.heater")
         house.kv("set", "home.heater", "true")
         assert plugs.commands.count(b"true") == 2

@@ -89,7 +89,7 @@ def test_the_water_main_stays_shut_until_its_rule_is_deleted(real_house: RealHou
         house.write(text_with(LEAK | {"enabled": False}))
         assert "home.main stays off" in house.kv("apply", "--yes", code=None)
         house.kv("plan")
-        assert "rules/house.leak" in house.kv("set", "home.main", "true", code=4)
+        assert "rule house.leak" in house.kv("set", "home.main", "true", code=4)
         assert plugs.commands.count(b"true") == 1
 
         house.write(VALUES)
