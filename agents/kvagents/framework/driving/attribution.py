@@ -17,7 +17,7 @@ from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.profiles import TRAVEL_S
+from kvagents.framework.planning.profiles import STOP, TRAVEL_S
 from kvnode.model.causes import OBSERVED, Attribution, Reason
 from kvnode.model.holds import Decision
 
@@ -59,6 +59,18 @@ def note_accepted(part: PartState, delivery: Delivery, answer: Any, wall: dateti
         _credit_write(part, delivery.value, wall)
     elif answer is not None and (answer != part.reports.value or part.has(delivery.value)):
         _credit_write(part, answer, wall)
+    if part.traits.profile.name == STOP and part.main is not None:
+        _note_stop(part.main, of_write(part, delivery, wall)._replace(via=part.traits.src), wall)
+
+
+def _note_stop(motor: PartState, stop: Attribution, wall: datetime) -> None:
+    """Credit the position of a motor on its way to the stop. It may have reported that position already."""
+    sent = motor.causes.current
+    position = motor.reports.value
+    if sent is None or sent.time is None or not is_number(position):
+        return
+    if not motor.has(sent.value) and wall < sent.time + SEEN_WITHIN:
+        motor.causes.note_effect(stop._replace(value=position))
 
 
 def note_expected(part: PartState, value: Any, now: float, wall: datetime, *, has_changed: bool) -> None:

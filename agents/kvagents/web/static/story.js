@@ -9,6 +9,7 @@ import { isBelow } from "./paths.js";
 import { runInWords } from "./rule_words.js";
 import { perform } from "./saving.js";
 import { may, session } from "./session.js";
+import { isDoor } from "./states.js";
 import { about, ago, clock, commandPaths, plain, weekday, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { language, t } from "./words.js";
@@ -193,17 +194,21 @@ export class Story {
   }
 
   /**
+   * The last lines about the device. A door's own pulses are left out, since its position has their cause.
    * @param {string} path
    * @param {About} what
    * @param {Device | undefined} device
    */
   logbook(path, what, device) {
     this.#follow(path, device);
-    if (this.#logged.length) {
+    const isPulse = (/** @type {Logged} */ line) =>
+      line.path !== path && line.cause === "unknown" && !!about(line.path).source?.set;
+    const logged = device && isDoor(device) ? this.#logged.filter((line) => !isPulse(line)) : this.#logged;
+    if (logged.length) {
       const earlier = `#/logbook/${encodeURIComponent(device?.path ?? path)}`;
       return html`<section class="card">
         <h2>${t("Logbook")}<span class="fill"></span><a class="button" href=${earlier}>${t("Earlier")}</a></h2>
-        ${logbookList(this.#logged, device ? [device] : [], path)}
+        ${logbookList(logged, device ? [device] : [], path)}
       </section>`;
     }
     const isMeasured = what.source && !what.source.set && what.kind?.type === "number"; // the plot says it better

@@ -43,6 +43,22 @@ def test_on_its_way_up_names_the_end_as_what_was_asked_for():
     assert (blind.decision().goal, blind.decision().cause["value"]) == (45, 45)
 
 
+@pytest.mark.parametrize("command", [{"move": False}, {"on": 100}])
+def test_a_stop_explains_the_position_that_was_reported_just_before_it(command):
+    blind = lowered()
+    blind.command(**command)
+    travels(blind, 20, 40)
+    blind.command(stop=True)
+    blind.run(10)
+    assert (blind.decision().cause["value"], blind.decision().cause["via"]) == (40, ("stop",))
+
+
+def test_a_stop_at_rest_explains_nothing():
+    blind = lowered()
+    blind.command(stop=True)
+    assert "via" not in blind.decision().cause
+
+
 def test_the_value_to_restore_follows_too():
     blind = Bench(traits("on", "cover", restore=True), on=0)
     blind.run(300)
