@@ -19,8 +19,9 @@ HOUSE = """
 agents: {knx: {host: "GATEWAY"}, mqtt: {}, rules: {}, series: {pattern: "home.#"}}
 values:
   home.den.dark: {kind: switch, initial: false}
+  home.den.lamps: {members: [home.den.lamp]}
   home.den.leak: {kind: leak, initial: false}
-  home.den.freezer: {kind: temperature, mqtt: {topic: freezer/temp, available: freezer/state}}
+  home.den.freezer: {kind: temperature, hidden: true, mqtt: {topic: freezer/temp, available: freezer/state}}
 entries:
   agent.knx.house.lamp:
     light: {switch: 1/0/5, switch_state: 1/1/5, brightness: 1/0/6, brightness_state: 1/1/6}
@@ -70,6 +71,8 @@ def test_each_reader_names_the_rule_that_has_dimmed_a_lamp(real_house, chromium)
             expect(page.locator(".chain")).to_contain_text("Set to on by eva")
             expect(page.locator(".logbook li", has_text="20 %")).to_contain_text("by the rule night")
             tab.check("dimmed")
+            members = tab.open("#/value/home.den.lamps").locator(".chain li")
+            expect(members).to_have_text(["It follows its members.", "Den lamp: on"])
 
         for words in ((), ("--at", "0s")):
             answer = house.kv("why", LAMP, *words).splitlines()[0]
@@ -91,10 +94,13 @@ def test_an_adult_sees_no_overruling_after_a_leak_and_since_when_a_device_is_off
         house.kv("set", MAIN, "true")
         kv.set("home.den.leak", True)
         house.until(MAIN, False)
+        house.kv("set", MAIN, "true", code=4)
+        page = tab.open(f"#/value/{MAIN}")
+        expect(page.locator(".outcome")).to_contain_text(re.compile("overruled: the safety rule .Flood"))
+        assert "rules/" not in house.kv("why", MAIN) + house.kv("why", MAIN, "--at", "0s")
         house.kv("set", MAIN, "false")
         kv.set("home.den.leak", False)
         wait_for(lambda: kv.get(f"{MAIN}.set").author.startswith("rules/"), "the rule's else")
-        page = tab.open(f"#/value/{MAIN}")
         expect(page.locator(".outcome")).to_have_text("Last command: done")
         tab.check("after-leak")
 
@@ -105,6 +111,7 @@ def test_an_adult_sees_no_overruling_after_a_leak_and_since_when_a_device_is_off
         expect(page.get_by_role("link", name="Freezer (Den): no contact")).to_be_visible()
         expect(page.get_by_text("All is well")).to_have_count(0)
         tab.check("offline")
+        expect(tab.open("#/").locator("[data-answer=attention]")).to_contain_text("Freezer (Den): no contact")
         since = house.page("GET", "points/home.den.freezer")["since"]
         expect(tab.open("#/value/home.den.freezer").locator(".hero")).to_contain_text(f"device since {since[11:16]}")
         tab.check("no-contact")

@@ -40,6 +40,14 @@ export function causeOf({ path, sort, cause, by }) {
   return causeInWords(cause, by === "kvnode" ? "" : by);
 }
 
+/**
+ * Leave out a door's own pulses, unless `own` is their relay. The door's position has their cause.
+ * @param {Logged[]} lines
+ * @param {string} own
+ */
+export const withoutPulses = (lines, own) =>
+  lines.filter(({ path, cause }) => path === own || cause !== "unknown" || !about(path).source?.set);
+
 /** The heading of a day. It has a year unless that is the one of `now`. @param {string} time @param {number} now */
 export function dayInWords(time, now) {
   const isThisYear = localTime(time).slice(0, 4) === localTime(now).slice(0, 4);

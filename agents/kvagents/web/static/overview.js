@@ -203,6 +203,8 @@ export class Overview {
   #source = null;
   /** @type {Device[]} */
   #devices = [];
+  /** Those that may need attention, even if they are hidden. @type {Device[]} */
+  #monitored = [];
   /** @type {Counted[]} */
   #counted = [];
   /** @type {import("./live.js").Watch | null} */
@@ -219,7 +221,7 @@ export class Overview {
 
   /** The devices that need attention, or undefined unless the values of the whole house are here and current. */
   get concerned() {
-    if (this.#devices.length && this.#doubt) return undefined;
+    if (this.#monitored.length && this.#doubt) return undefined;
     return this.#answers.find(({ name }) => name === "attention")?.devices;
   }
 
@@ -239,6 +241,7 @@ export class Overview {
     if (devices !== this.#source) {
       this.#source = devices;
       this.#devices = onHomeScreen(devices);
+      this.#monitored = [...new Set([...this.#devices, ...devices.filter((device) => device.isHidden && device.isEveryday)])];
       this.#counted = summarised(this.#devices);
       this.#version = "";
       if (isComplete) this.#watchValues();
@@ -249,12 +252,12 @@ export class Overview {
     this.#version = version;
     const people = this.#devices.filter((device) => device.type === "person");
     const answers = [whoIsHome(people), doorsAndWindows(this.#counted.filter(isOpening)), lights(this.#counted.filter(isLamp))];
-    this.#answers = [...answers.filter((answer) => answer.devices.length), attention(this.#devices, messages(this.#watch).length)];
+    this.#answers = [...answers.filter((answer) => answer.devices.length), attention(this.#monitored, messages(this.#watch).length)];
   }
 
   #watchValues() {
     // A tile would show an opening gate as open if its position arrived here before its movement.
-    const parts = this.#devices.flatMap((device) => [device.main, partOf(device, "movement"), batteryOf(device), batteryWarningOf(device), ...alarmsOf(device)]);
+    const parts = this.#monitored.flatMap((device) => [device.main, partOf(device, "movement"), batteryOf(device), batteryWarningOf(device), ...alarmsOf(device)]);
     const patterns = patternsFor([...parts, ...this.#counted.map(({ part }) => part)].flatMap((part) => part?.path ?? []));
     if (String(patterns) === String(this.#watch?.scope.patterns)) return;
     if (this.#watch) live.drop(this.#watch);

@@ -3,7 +3,7 @@
 import { ask, load, place } from "./api.js";
 import { originInWords, settingOf, spokenName, valueOf, who } from "./cause_words.js";
 import { changed, live } from "./live.js";
-import { drawInput, logbookList } from "./logbook_lines.js";
+import { drawInput, logbookList, withoutPulses } from "./logbook_lines.js";
 import { awaited, command as sendCommand, href, icon, refusesTap } from "./parts.js";
 import { isBelow } from "./paths.js";
 import { runInWords } from "./rule_words.js";
@@ -194,16 +194,13 @@ export class Story {
   }
 
   /**
-   * The last lines about the device. A door's own pulses are left out, since its position has their cause.
    * @param {string} path
    * @param {About} what
    * @param {Device | undefined} device
    */
   logbook(path, what, device) {
     this.#follow(path, device);
-    const isPulse = (/** @type {Logged} */ line) =>
-      line.path !== path && line.cause === "unknown" && !!about(line.path).source?.set;
-    const logged = device && isDoor(device) ? this.#logged.filter((line) => !isPulse(line)) : this.#logged;
+    const logged = device && isDoor(device) ? withoutPulses(this.#logged, path) : this.#logged;
     if (logged.length) {
       const earlier = `#/logbook/${encodeURIComponent(device?.path ?? path)}`;
       return html`<section class="card">

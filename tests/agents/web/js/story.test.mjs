@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { causeInWords, originInWords, valueOf, who } from "../../../../agents/kvagents/web/static/cause_words.js";
 import { live } from "../../../../agents/kvagents/web/static/live.js";
-import { causeOf, dayInWords } from "../../../../agents/kvagents/web/static/logbook_lines.js";
+import { causeOf, dayInWords, withoutPulses } from "../../../../agents/kvagents/web/static/logbook_lines.js";
 import { qualityAge } from "../../../../agents/kvagents/web/static/states.js";
 import { happenings } from "../../../../agents/kvagents/web/static/story.js";
 import { about } from "../../../../agents/kvagents/web/static/values.js";
@@ -53,6 +53,16 @@ test("a sensor's line has no cause, and an action's is a request", () => {
   assert.equal(causeOf({ path: "door", sort: "changed", cause: "unknown", by: "" }), "");
   assert.equal(causeOf({ path: "blind", sort: "changed", cause: "unknown", by: "" }), "the cause is unknown");
   assert.equal(causeOf({ path: "bell", sort: "asked", cause: "command", by: "eva" }), "requested by eva");
+});
+
+test("a door's page keeps its contact and a person's pulse, but not its own pulses", () => {
+  const [pulse, ...others] = [
+    { path: "bell", cause: "unknown" },
+    { path: "bell", cause: "command" },
+    { path: "door", cause: "unknown" },
+    { path: "blind", cause: "unknown" },
+  ];
+  assert.deepEqual(withoutPulses([pulse, ...others], "blind"), others);
 });
 
 test("a day has its year only if that is another one", () => {
