@@ -135,7 +135,7 @@ def make_a_rule(tab: Tab) -> None:
     tab.press(button(ending, "People"))
     ending.get_by_label("People").select_option(label="Someone is at home")
     page.get_by_label("Name").fill("Reminder")
-    for words in ("At Alarm clock", "risen by 2.5 °C within 10 min", "nobody is at home", "the answer is “Do it”"):
+    for words in ("time of Alarm clock", "risen by 2.5 °C within 10 min", "nobody is at home", "answer is “Do it”"):
         expect(page.locator(".replay")).to_contain_text(words)
     expect(page.locator(".sentence")).to_contain_text("Repeat every 5 min, until someone is at home")
     tab.check("form")
