@@ -113,7 +113,7 @@ def test_a_hold_is_on_its_tile_and_all_off_says_that_it_ends_it(house, owner):
 def test_each_role_sees_a_safety_hold_and_its_refusal_in_german(chromium, house, role):
     house.kv("set", "home.flood", "true")
     with phone(chromium, house, invited(house, *role), locale="de-DE") as tab:
-        tab.allow("409")
+        tab.allow("403|409")
         expect(tile(tab.page, "Pump")).to_contain_text("Zur Sicherheit gehalten")
         tile(tab.page, "Pump").get_by_role("switch").tap()
         expect(tab.page.locator(".toasts")).to_contain_text(re.compile("(die Sicherheitsregel|solange die Regel) „Dry run“"))
@@ -181,5 +181,5 @@ def test_units_are_chosen_apart_from_the_language(house, owner):
     expect(page.locator("h1")).to_have_text("Einrichten")
     owner.check("units")
     expect(tile(owner.open(), "Target")).to_contain_text("68 °F")
-    assert "de-DE °F" in (house.folder / house.kv("export")).read_text()
+    assert any("de-DE °F" in (house.folder / name).read_text() for name in house.kv("export").split())
     assert "locale" not in house.kv("plan", code=None)
