@@ -209,7 +209,10 @@ def _within_limits(number: float, text: str, field: Field) -> float:
         raise _misfit(f"at least {amount(domain.min)}", text)
     if domain.max is not None and number > domain.max:
         raise _misfit(f"at most {amount(domain.max)}", text)
-    return domain.within_limits(number)
+    try:
+        return domain.within_limits(number)
+    except Misfit as error:
+        raise Misfit(re.sub(r"(?<=[0-9])\.(?=[0-9])", field.decimal_mark or ".", str(error))) from None
 
 
 def _misfit(expected: str, text: str) -> Misfit:

@@ -17,7 +17,6 @@ from kvagents.web.repeats import only_once
 from kvagents.web.uses import SURVEYS
 from kvagents.web.visitors import Visitor
 from kvnode.client import ABSENT, Client, Del, KvError, Put
-from kvnode.codec.values import pack
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import to_data
 
@@ -57,9 +56,14 @@ async def _is_created_already(kv: Client, writes: list[Put | Del]) -> bool:
     """Return True if the writes create something, and the tree holds just what they ask for."""
     for write in writes:
         reading = await reading_at(kv, Path(write.path))
-        if isinstance(write, Del) or reading is None or pack(reading.value) != pack(write.value):
+        if isinstance(write, Del) or reading is None or _as_json(reading.value) != _as_json(write.value):
             return False
     return any(write.expect is ABSENT for write in writes)
+
+
+def _as_json(value: Any) -> bytes:
+    """Encode a value for a comparison in which 1, 1.0 and True differ."""
+    return msgspec.json.encode(to_data(value), order="sorted")
 
 
 async def _undoing(visitor: Visitor, given: Any) -> list[Put | Del]:

@@ -116,3 +116,20 @@ def test_undo_names_the_later_change_that_is_in_its_way(tab, web):
         undo.first.click()
         expect(undo).to_have_count(left)
         assert web.read("home.level") == value
+
+
+def test_a_number_that_replaces_a_conflict_is_in_the_shown_unit(tab, web):
+    web.write({"@.about.home.boiler": {"kind": "setpoint"}, "home.boiler": 23, "@.locale": "en-GB °F"})
+    entry = web.ask("GET", "entries/home.boiler").data
+    version = {"time": entry["time"], "author": "kv", "node": "n"}
+    conflict = entry | {"siblings": [version | {"value": 23}, version | {"value": 19}]}
+    tab.page.route("**/conflicts", lambda route: route.fulfill(json={"rows": [conflict]}))
+    try:
+        page = tab.open("#/inbox")
+        expect(page.locator(".version .value")).to_have_text(["73 °F", "66 °F"])
+        button(page, "Write another value").click()
+        page.get_by_label("Value (°F)").fill("70")
+        page.keyboard.press("Enter")
+        web.wait_for("home.boiler", 21)
+    finally:
+        web.ask("DELETE", "entries/@.locale")

@@ -116,7 +116,9 @@ def test_each_role_sees_a_safety_hold_and_its_refusal_in_german(chromium, house,
         tab.allow("403|409")
         expect(tile(tab.page, "Pump")).to_contain_text("Zur Sicherheit gehalten")
         tile(tab.page, "Pump").get_by_role("switch").tap()
-        expect(tab.page.locator(".toasts")).to_contain_text(re.compile("(die Sicherheitsregel|solange die Regel) „Dry run“"))
+        expect(tab.page.locator(".toasts")).to_contain_text(
+            re.compile("(die Sicherheitsregel|solange die Regel) „Dry run“")
+        )
         tab.check(f"safety-{role[0]}")
     house.kv("set", "home.flood", "false")
 

@@ -199,7 +199,7 @@ function listOfChanges(onUndo) {
   const item = (/** @type {Change} */ { text, time }) =>
     html`<div class="item plain">
       <div>
-        <p>${text}</p>
+        <p>${t(text)}</p>
         <p class="quiet small">${ago(time)}</p>
       </div>
       <div class="actions">

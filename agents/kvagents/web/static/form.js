@@ -1,7 +1,7 @@
 // Forms from the JSON Schemas of agents: one field for each attribute, by its type.
 
 import { ApiError } from "./api.js";
-import { Cancelled } from "./saving.js";
+import { Cancelled, inOwnWords } from "./saving.js";
 import { understand } from "./typed.js";
 import { editable, plain } from "./values.js";
 import { html, ifDefined, nothing } from "./vendor/lit.js";
@@ -36,7 +36,7 @@ export function field(key, property, state, changed) {
     <label for=${id}>${key}</label>
     ${input(id, key, property, state, inherited, described, give)}
     <span class="hint" lang="en" id="${id}-hint">${(property.description ?? "").replace(/`/g, "")}</span>
-    ${wrong ? html`<span class="wrong" id="${id}-wrong" role="alert">${wrong}</span>` : nothing}
+    ${wrong ? html`<div class="wrong" id="${id}-wrong" role="alert">${inOwnWords(wrong, t("This input does not fit."))}</div>` : nothing}
   </div>`;
 }
 

@@ -19,6 +19,7 @@ const IN_GENERAL = {
   bad_request: "This input does not fit.",
   bad_value: "This input does not fit.",
   wrong_type: "This input does not fit.",
+  read_only: "Only its device sets this value.",
   not_found: "This no longer exists.",
   unavailable: "The house is not responding",
   timeout: "The house is not responding",

@@ -7,7 +7,7 @@ import { Dialog, confirm, openDialogs, say } from "./dialogs.js";
 import { changed } from "./live.js";
 import { wordingOf } from "./refusals.js";
 import { html, nothing } from "./vendor/lit.js";
-import { t } from "./words.js";
+import { language, t } from "./words.js";
 
 /** Input that cannot be saved. The message is for the user, in their language. */
 export class Refusal extends Error {}
@@ -50,6 +50,7 @@ export const originalOf = ({ original }) =>
 
 /** A remark of the server, for the page. @param {string} text @param {string} [standIn] in case it has no translation */
 export function inOwnWords(text, standIn) {
+  if (language === "en") return text;
   const wording = wordingOf(text);
   return html`${(wording.original && standIn) || wording.text}${originalOf(wording)}`;
 }

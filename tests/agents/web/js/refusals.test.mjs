@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
 localStorage.setItem("locale", JSON.stringify({ tag: "de-DE" }));
@@ -27,4 +28,14 @@ test("a text without a translation has a stand-in, and is kept for the details",
   for (const original of ["the moon is in the way", "you may not touch the moon", "home.lamp: no moon"]) {
     assert.deepEqual(wordingOf(original, "denied"), { text: "Dafür fehlt die Berechtigung.", original });
   }
+});
+
+test("no text of a page is filed among the server's reasons, where the page would not find it", async () => {
+  const folder = new URL("../../../../agents/kvagents/web/static/", import.meta.url);
+  const { GERMAN_REASONS } = await import(new URL("german.js", folder));
+  const names = readdirSync(folder, { recursive: true }).filter((name) => name.endsWith(".js"));
+  const sources = names.map((name) => readFileSync(new URL(name, folder), "utf8")).join("");
+  const asked = [...sources.matchAll(/\bt\(\s*"([^"]+)"/g)].map(([, text]) => text);
+  const misfiled = asked.filter((text) => Object.hasOwn(GERMAN_REASONS, text));
+  assert.deepEqual(misfiled, []);
 });

@@ -17,16 +17,6 @@ export default {
   "the agent {agent} has not answered in time; nothing will be sent any more":
     "der Agent {agent} hat nicht rechtzeitig geantwortet; es wird nichts mehr gesendet",
   // Rights
-  "Rights": "Rechte",
-  "Key": "Schlüssel",
-  "Other ways in": "Weitere Zugänge",
-  "{name}, last used {day}": "{name}, zuletzt benutzt am {day}",
-  "Sees {paths}": "Sieht {paths}",
-  "Changes {paths}": "Ändert {paths}",
-  "Acts as {paths}": "Handelt als {paths}",
-  "{paths}, except {others}": "{paths}, außer {others}",
-  "{user} {what}; to mend that, {remedy}": "{user} {what}. Abhilfe: {remedy}",
-  "To end it: {how}": "Zum Beenden: {how}",
   "You may not give this answer.": "Keine Berechtigung für diese Antwort.",
   "you may not write {path}, which also sets {name}": "{path} schaltet auch {name}, und dafür fehlt die Berechtigung",
   "you may not {reason}": "Nicht erlaubt: {reason}",
@@ -153,4 +143,8 @@ export default {
   "an action cannot be held": "eine Aktion lässt sich nicht halten",
   "the device does not take {value}, as the rule {rule} demands":
     "das Gerät nimmt {value} nicht an, obwohl die Regel {rule} es verlangt",
+  "{name} is too long for a name, which has up to {count} characters and {bytes} bytes":
+    "{name} ist zu lang. Ein Name hat bis zu {count} Zeichen und {bytes} Bytes",
+  "expected a URL that starts with https:// or http://":
+    "Erwartet wird eine Adresse, die mit https:// oder http:// beginnt",
 };

@@ -3,7 +3,7 @@
 import { agentControls, isSwitchedOff } from "../agent_controls.js";
 import { deletion, edit as editHouse, saveDraft } from "../edits.js";
 import { attributesOf, field } from "../form.js";
-import { originalOf } from "../saving.js";
+import { inOwnWords } from "../saving.js";
 
 const STATUS = "@.status.agent.";
 /** The number of attributes that the editor shows before it is expanded. */
@@ -252,8 +252,8 @@ export default function agents(kv) {
         ${isServer(agent) ? nothing : agentControls(status?.agent ?? agent, rootOf(agent), status?.state === "running")}
         ${status && !["stopped", "lost"].includes(status.state) ? nothing : html`<p class="quiet">${t("Start it on the host with the devices. Once it is configured, this command shows how:")} <code>kv doctor</code></p>`}
       </section>
-      ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${kv.language === "en" ? error.value.message : values.headline(error)}</h3><p class="quiet small">${values.plain(error.value.path)}</p>${kv.language === "en" ? nothing : originalOf({ text: "", original: error.value.message })}</div></div>`)}</section>` : nothing}
-      ${warnings.map((text) => html`<p class="notice" role="status" lang="en">${text}</p>`)}
+      ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><div>${inOwnWords(error.value.message, values.headline(error))}</div><p class="quiet small">${values.plain(error.value.path)}</p></div></div>`)}</section>` : nothing}
+      ${warnings.map((text) => html`<div class="notice" role="status">${inOwnWords(text, t("There is a warning."))}</div>`)}
       ${draft ? editor(draft) : configuration(agent)} ${log?.rows ? drawLog(log) : recent(agent)}
       ${written.length
         ? html`<section class="card"><h2>${t("Values")}<span class="quiet small">${written.length}</span></h2>
@@ -293,7 +293,7 @@ export default function agents(kv) {
 
   /** @param {string} agent */
   function configuration(agent) {
-    if (isServer(agent)) return nothing;
+    if (isServer(agent) || !kv.may("read", rootOf(agent))) return nothing;
     const rows = entries(agent);
     const root = rootOf(agent);
     return html`<section class="card">
@@ -319,7 +319,7 @@ export default function agents(kv) {
       <h2>${isNew ? t("New entry") : mine.path}</h2>
       <form @submit=${save} @input=${() => ((mine.isEdited = true), changed())}>
         ${isNew ? html`<div class="field"><label for="entry">${t("Name")}</label><input id="entry" class="mono" required .value=${mine.name} @input=${(/** @type {any} */ event) => (mine.name = event.target.value)} /><span class="hint">${t("The entry goes below {path}", { path: mine.path.slice(0, -1) })}</span></div>` : nothing}
-        ${problems.map((one) => html`<p class="notice bad offline" role="alert" tabindex="-1">${one.path}: ${one.message}</p>`)}
+        ${problems.map((one) => html`<div class="notice bad offline" role="alert" tabindex="-1">${one.path}: ${inOwnWords(one.message, t("This input does not fit."))}</div>`)}
         ${mine.json === null
           ? kv.repeat(shown, String, (/** @type {string} */ key) => field(key, properties[key] ?? {}, mine, changed))
           : html`<div class="field"><label for="json">${t("Attributes")}</label><textarea id="json" class="mono" rows="12" .value=${mine.json} @input=${(/** @type {any} */ event) => (mine.json = event.target.value)}></textarea><span class="hint">${t("JSON. This kind of agent is not installed here, so nothing checks it.")}</span></div>`}

@@ -238,6 +238,6 @@ export default function setup(kv) {
       house = discovered = followed.devices = null;
     },
     draw: () => html`<div class="stack"><div class="page-head"><h1>${t("Set up")}</h1></div>
-      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${otherWays(others, programs)}${atHome.draw()}${localeCard()}${attention()}</div>`,
+      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${kv.session.role ? nothing : helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${otherWays(others, programs)}${atHome.draw()}${localeCard()}${attention()}</div>`,
   };
 }
