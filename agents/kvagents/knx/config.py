@@ -306,7 +306,7 @@ def _parts(given: Any, parts: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple
         if address is None and state is None:
             continue
         found = {**attributes, "address": address if address is not None else state}
-        if state is not None and address is not None:
+        if state is not None:
             found["state_address"] = state
         if address is None:
             found["src"] = False  # a status address takes no commands
@@ -373,7 +373,7 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
         read_s=None if read is False else DEFAULT_READ_S if read is True else float(read),
         cooldown_s=float(attributes.get("cooldown", 0)),
         confirm=attributes.get("confirm", meaning != "cover"),
-        siblings=_siblings_of(path, device),
+        siblings=_siblings_of(path, device, own),
         reset_after_s=_read_reset(own, datapoint, has_input=input is not None),
         travel=_read_travel(own, meaning, has_input=input is not None),
         shift=_read_shift(own, address, is_reported=input is not None and state != address),
@@ -430,8 +430,9 @@ def _device_of(config: Config, path: Path) -> str | None:
     return next((type for type in DEVICES if type in above and path[-1] in DEVICES[type]), None)
 
 
-def _siblings_of(path: Path, device: str | None) -> tuple[Path, ...]:
-    if device is None or path[-1] in MEASUREMENTS:
+def _siblings_of(path: Path, device: str | None, own: Mapping[str, Any]) -> tuple[Path, ...]:
+    is_only_status = own.get("src") is False and own.get("state_address") == own["address"]
+    if device is None or is_only_status or path[-1] in MEASUREMENTS:
         return ()
     return tuple(path.parent / part for part in DEVICES[device] if part != path[-1])
 

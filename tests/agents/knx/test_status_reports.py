@@ -18,6 +18,7 @@ pytestmark = pytest.mark.anyio
         ("temperature", "9.001", 20, False),
         ("temperature_state", "9.001", 20, False),
         ("valve", "5.001", 40, False),
+        ("mode_state", "20.102", "comfort", False),
         ("mode", "20.102", "comfort", True),
     ],
 )
