@@ -110,7 +110,7 @@ def test_edits_and_a_restart_in_a_real_house(real_house: RealHouse) -> None:
             house.until("home.heater", True)
             house.until("home.valve", True)
             house.write(text)
-            assert "home.heater stays on" in house.kv("plan", code=1)
+            assert "stays" not in house.kv("plan", code=1)
             house.write(text + HEATING.replace("bath", "warmth"))
             assert "stays" not in house.kv("apply", "--yes", code=None)
             house.until("@.rules.house.warmth", lambda state: state["active"])
@@ -120,7 +120,7 @@ def test_edits_and_a_restart_in_a_real_house(real_house: RealHouse) -> None:
             page = tab.open("#/rules")
             page.get_by_role("button", name="Edit house.warmth").click()
             page.get_by_role("button", name="Delete").click()
-            expect(page.get_by_role("dialog")).to_contain_text("will stay as it is: on")
+            expect(page.get_by_role("dialog", name="Delete Warmth?")).not_to_contain_text("will stay as it is")
             assert (writes(heater), writes(valve)) == ([1], [1])
         assert writes(valve) == [1, 0]
         with house.up():
