@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import date
+from pathlib import Path as FilePath
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -14,8 +15,10 @@ from kvagents.energy.site import read_site
 from kvagents.energy.times import moment
 from kvagents.framework import Config
 from kvagents.framework.control import Image, Sample
-from kvagents.framework.past.energy.settings import SETTINGS, read_settings, tariff_value
+from kvagents.framework.past.energy.meters import SiteMeters
+from kvagents.framework.past.energy.settings import SETTINGS, Role, read_settings, tariff_value
 from kvnode.core.path import Path
+from kvnode.data.text.value_text import parse_json
 from kvnode.model.sources import Source
 from tests.agents.energy.home import NOW, plan
 
@@ -51,6 +54,15 @@ def test_a_mistake_is_named_and_spoils_nothing_else(tariffs, message):
     (problem,) = settings.problems
     assert message in problem
     assert (settings.price, list(settings.roles)) == (0.3, [Path.parse("home.mains")])
+
+
+def test_stored_tariffs_and_meters_keep_their_meaning():
+    lines = (FilePath(__file__).parents[3] / "fixtures/house-entries/energy-tariffs.jsonl").read_text().splitlines()
+    entry, meters = (parse_json(line)["value"] for line in lines)
+    settings, site = read_settings(entry), SiteMeters.from_value(meters)
+    assert (settings.price, len(settings.roles), settings.problems) == (0.3, 3, [])
+    assert list(map(tariff_value, settings.tariffs.all)) == entry["tariffs"]
+    assert (site.roles["grid"], site.cars) == ((Path.parse("home.grid.power"), Role.GRID), ("car",))
 
 
 def planned_prices(own, tariffs):
