@@ -93,6 +93,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Name and correct devices: how-to/devices.md
           - Recipes for rules: how-to/automate.md
           - Know who is at home: how-to/presence.md
+          - See what your energy costs: how-to/energy-bill.md
           - Replace mosquitto: how-to/replace-mosquitto.md
           - Describe a Modbus device: how-to/describe-a-modbus-device.md
           - Connect an ESP32: how-to/connect-an-esp32.md
@@ -125,7 +126,6 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Add a host to a house: how-to/add-a-host.md
           - Run a trial: how-to/trial.md
           - Reach it from outside: how-to/from-outside.md
-          - See what your energy costs: how-to/energy-bill.md
           - Manage a Modbus inverter: how-to/energy-modbus.md
           - Manage a Victron system: how-to/energy-victron.md
           - Control a boiler: how-to/heating.md
