@@ -127,7 +127,7 @@ function tableRow(line, loaded, name = line.title, detail = "") {
 }
 
 /** @param {Loaded} loaded */
-function headline({ bill: { total, currency }, earlier }) {
+function headline({ bill: { total, currency, tariffs }, earlier }) {
   const then = earlier?.bill.total;
   /** @type {(label: string, text: string, before?: unknown) => unknown} */
   const figure = (label, text, before) =>
@@ -136,17 +136,20 @@ function headline({ bill: { total, currency }, earlier }) {
       <dd>${text}${before ? html`<span class="earlier small">${before}</span>` : nothing}</dd>
     </div>`;
   const { balance, self_sufficiency: share } = total;
-  if (balance === null && share === null) return nothing;
+  const lacksPrice = balance === null && tariffs.length && IMPORT.of(total)?.kwh;
+  const omitted = balance !== null && omissions(total);
+  const note = lacksPrice ? t("No price is known for this period.") : omitted && `${t("Incomplete")}: ${omitted}`;
+  const remark = note ? html`<p class="gap-note small omitted">${note}</p>` : nothing;
+  if (balance === null && share === null) return remark;
   const sign = (balance ?? 0) < 0 ? -1 : 1;
   const inMoney = (/** @type {number} */ value) => money(value, currency);
   const before = typeof then?.balance === "number" && change(sign * (balance ?? 0), sign * then.balance, inMoney);
   const shareBefore = typeof then?.self_sufficiency === "number" && percent(then.self_sufficiency);
-  const omitted = balance !== null && omissions(total);
   return html`<dl class="figures headline">
       ${balance === null ? nothing : figure(sign < 0 ? t("In credit") : t("To pay"), inMoney(sign * balance), before)}
       ${share === null ? nothing : figure(t("Self-sufficiency"), percent(share), shareBefore)}
     </dl>
-    ${omitted ? html`<p class="gap-note small omitted">${t("Incomplete")}: ${omitted}</p>` : nothing}`;
+    ${remark}`;
 }
 
 /** Return the rows of a file with all that the page shows. @param {Loaded} loaded */

@@ -180,7 +180,7 @@ def test_the_owner_steps_compares_and_enters_a_night_rate(visit, node):
 
 
 @pytest.mark.needs("chromium")
-def test_the_family_downloads_a_year_in_german_and_changes_nothing(visit):
+def test_the_family_downloads_a_year_in_german_and_changes_nothing(visit, node):
     opening, login = visit("family", locale="de-DE")
     with opening as tab:
         tab.open(login)
@@ -201,3 +201,5 @@ def test_the_family_downloads_a_year_in_german_and_changes_nothing(visit):
         expect(page.locator(".tariffs button, .meters")).to_have_count(0)
         expect(page.locator("main")).not_to_contain_text("Terrarium")
         tab.check("bill-german")
+        at_node(node, lambda kv: kv.set("web.energy", {"tariffs": [{"price": "home.mistyped"}]}))
+        expect(page.locator(".omitted")).to_contain_text("kein Preis bekannt")

@@ -130,7 +130,8 @@ async def read_house(kv: Client, site: Path | None = None, known: tuple[Points, 
     if of_site is not None and dest != sites[0]:  # the house's other meters are in the bill of its first site
         meters = meters[: len(of_site.roles)]
     meters = [meter for meter in meters if meter.device is not None or await _may_read(kv, meter.path)]
-    currency = (of_site and of_site.currency) or settings.currency or (await house_locale(kv) or Locale()).currency
+    stated_currency = (of_site and of_site.currency) or settings.currency
+    currency = stated_currency or (await house_locale(kv) or Locale()).currency
     parts = (part for device in devices.values() for part in device.parts)
     prices = [part.path for part in parts if scale_between((part.point.unit or "").partition("/")[2], "kWh")]
     return House(settings, meters, currency, prices, sites, dest, of_site)
@@ -159,7 +160,8 @@ async def read_bill(kv: Client, house: House, period: Period, now: datetime, by:
     past = Past(kv, wall=lambda: now)
     parts = _Parts(period, by or period.by, micros(now), len(house.meters))
     lines = await _read_lines(kv, past, house, parts)
-    if by is None and parts.by == "hour" and house.dest is not None and lines.before_the_record():
+    is_hourly_by_default = by is None and parts.by == "hour"
+    if is_hourly_by_default and house.dest is not None and lines.before_the_record():
         days = _Parts(period, "day", parts.now, len(house.meters))
         daily = await _read_lines(kv, past, house, days)
         if any(amount.is_booked for line in daily.flows.values() for amount in line):  # the books have no hours
@@ -285,8 +287,8 @@ async def _read_sums(past: Past, node: _NodeHistory, query: Query, paths: Sequen
     def read(reply: Mapping[str, Any]) -> Sums | None:
         return reply["sums"] and Sums.from_bytes(reply["sums"])
 
-    found = await past.each("energy", paths, {"query": msgspec.json.encode(query)}, read, node.sums)
-    return {path: sums for path, sums in found.items() if sums}
+    by_path = await past.each("energy", paths, {"query": msgspec.json.encode(query)}, read, node.sums)
+    return {path: sums for path, sums in by_path.items() if sums}
 
 
 class _NodeHistory:

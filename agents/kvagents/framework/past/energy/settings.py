@@ -155,7 +155,9 @@ def _quarter(given: object) -> int:
 
 
 def _price(given: object) -> Price | None:
-    if isinstance(given, Path) or (isinstance(given, str) and given.strip()[:1].isalpha() and " " not in given.strip()):
+    text = given.strip() if isinstance(given, str) else ""
+    is_one_word = text[:1].isalpha() and " " not in text
+    if isinstance(given, Path) or is_one_word:
         return Price(recorded=(Recorded(str(_path(given))),))
     amount = _amount(given)
     return None if amount is None else Price(amount)

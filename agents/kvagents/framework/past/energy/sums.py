@@ -175,7 +175,8 @@ async def sums_of(
         return {}
     pricing = _Pricing(query, meanings, pages, now)
     subjects_key = msgspec.json.encode([(str(path), subject) for path, subject in subjects.items()])
-    edges, width = query.edges, _FIELDS * len(subjects)
+    edges = query.edges
+    width = _FIELDS * len(subjects)
     table = array("d", bytes(8 * width * (len(edges) - 1)))
     end = min(edges[-1], now // QUARTER + 1)
     for page in range(edges[0] // QUARTERS, -(-end // QUARTERS) if edges[0] < end else 0):
@@ -240,7 +241,8 @@ def _fill(priced: Priced, starts: range, flows: Flows, cuts: Sequence[_Cut], sub
         if offset and not totals[-1]:  # most series never flow backward
             continue
         for start, (first, end, money, unpriced) in zip(starts, cuts, strict=True):
-            amount, at = totals[end] - totals[first], start + offset
+            amount = totals[end] - totals[first]
+            at = start + offset
             priced[at] = factor * amount
             if not amount or side is None:
                 continue

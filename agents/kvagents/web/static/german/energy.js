@@ -66,6 +66,7 @@ export default {
   "{share} % solar": "{share} % Sonne",
   "partly without a price": "teils ohne Preis",
   "{energy} fed in without a price": "{energy} ohne Preis eingespeist",
+  "No price is known for this period.": "Für diesen Zeitraum ist kein Preis bekannt.",
   "Incomplete": "Unvollständig",
   "Price": "Preis",
   "Price per kWh": "Preis je kWh",
