@@ -148,3 +148,13 @@ async def test_an_hourly_price_that_is_recorded_a_second_late_counts_from_the_ho
     await records.add("home.grid.power", "W", JUNE, [4000], QUARTER)
     await records.kv.set("web.energy", {"tariffs": [{"price": "home.price"}]})
     assert (await records.bill("2025-06-01")).total.balance == 0.1
+
+
+async def test_accounts_that_begin_with_the_record_do_not_hide_the_gap_before_it(records):
+    await site(records)
+    await records.kv.set("home.energy.accounts.day.2025-06-01", {"accounts": {"import": {"energy": 2.01}}})
+    await records.add("home.grid.power", "W", JUNE + 22 * HOUR, [1000, 1000])
+    await records.add("home.washer.power", "W", JUNE, [500] * 24)
+    flows = (await records.bill("2025-06-01")).total.flows
+    assert (flows["import"].kwh, flows["import"].missing_s) == (2, 22 * 3600)
+    assert (flows["metered"].kwh, flows["unexplained"].kwh) == (12, None)

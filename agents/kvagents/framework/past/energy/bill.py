@@ -33,6 +33,8 @@ _ACCOUNTS: Final = dict(zip(FLOWS, ("import", "export", "pv", "charge", "dischar
 """The names of the flows in an energy manager's books."""
 _NOISE: Final = 0.02
 """Up to this share of the import, a feed-in does not show that the house has a source without a meter."""
+_BOOKS_AHEAD_KWH: Final = 0.5
+"""Books that hold no more than this beyond the records add nothing to them."""
 _LEEWAY_S: Final = 3600
 """A counter whose record begins less than this after a period does is used for that period."""
 _SIDES: Final[Mapping[Role, tuple[Side | None, Side | None]]] = {
@@ -220,7 +222,14 @@ class Lines:
         return periods
 
     def take_books(self, at: int, accounts: Mapping[str, Amount]) -> None:
-        """Use an energy manager's accounts for one period, where they hold more than the records."""
+        """Use an energy manager's accounts for one period, where they hold more than the records.
+
+        If both have about the same, they have begun together, and only the records show the gap before that.
+        """
+        recorded = [line[at].kwh for line in self.flows.values()]
+        booked_kwh = _sum(accounts[account].kwh for account in _ACCOUNTS.values() if account in accounts)
+        if recorded.count(None) < len(recorded) and booked_kwh <= _sum(recorded) + _BOOKS_AHEAD_KWH:
+            return
         for name, account in _ACCOUNTS.items():
             if account in accounts and name not in self.flows:
                 self.flows[name] = self._line(())
@@ -341,7 +350,10 @@ def _consumption(flows: Mapping[str, Amount]) -> Amount:
 def _unexplained(consumption: Amount, metered: Amount) -> Amount:
     if consumption.kwh is None:
         return consumption
-    return msgspec.structs.replace(consumption, kwh=consumption.kwh - (metered.kwh or 0.0))
+    kwh = consumption.kwh - (metered.kwh or 0.0)
+    if kwh < 0 and consumption.missing_s:  # the devices were also recorded while the house was not
+        return Amount(missing_s=consumption.missing_s)
+    return msgspec.structs.replace(consumption, kwh=kwh)
 
 
 def _shown(amount: Amount, *, has_price: bool) -> Amount:
