@@ -22,7 +22,11 @@ def document() -> Any:
 
 
 def validate(data: Any, reference: str) -> None:
-    Draft202012Validator({"$ref": reference, "components": document()["components"]}).validate(data)
+    _check(data, {"$ref": reference})
+
+
+def _check(data: Any, schema: dict[str, Any]) -> None:
+    Draft202012Validator(schema | {"components": document()["components"]}).validate(data)
 
 
 def check_answer(method: str, call: str, status: int, media_type: str, data: Any) -> None:
@@ -33,4 +37,4 @@ def check_answer(method: str, call: str, status: int, media_type: str, data: Any
     else:
         response = document()["paths"][f"/{name}{slash and '/{path}'}"][method.lower()]["responses"][str(status)]
         response = shared[response["$ref"].rpartition("/")[2]] if "$ref" in response else response
-    validate(data, response["content"][media_type]["schema"]["$ref"])
+    _check(data, response["content"][media_type]["schema"])

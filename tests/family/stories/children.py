@@ -95,7 +95,7 @@ def try_at_bedtime(tab: Tab) -> None:
     page = tab.page
     tab.allow("403")
     tile(tab, "bedroom_lamp").get_by_role("switch").tap()
-    expect(page.locator(".toasts")).to_contain_text("while the rule bedtime is active")
+    expect(page.locator(".toasts")).to_contain_text("while the rule “Bedtime” is active")
     button(page, "Welcome").tap()
     button(page.get_by_role("dialog"), "Continue").tap()
     expect(page.locator(".toasts")).to_contain_text("Front lock, which is an entrance")

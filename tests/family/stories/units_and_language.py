@@ -130,5 +130,5 @@ def be_refused(tab: Tab) -> None:
     expect(page.get_by_role("heading", name="Noch ohne Raum")).to_be_visible()
     tab.allow("409")
     page.locator('[data-device="home.water_main"]').get_by_role("switch").tap()
-    expect(page.locator(".toasts")).to_contain_text(re.compile("die Sicherheitsregel .*leak hält es fest"))
+    expect(page.locator(".toasts")).to_contain_text(re.compile("die Sicherheitsregel „.*[Ll]eak“ hält es fest"))
     tab.check("refusal-german")
