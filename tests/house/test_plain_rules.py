@@ -68,6 +68,26 @@ class Host:
         return fingerprint(self._tree().watched, skip_plain_rules=self._may_skip) != self._seen
 
 
+@pytest.mark.parametrize(
+    ("path", "entry"),
+    [
+        ("@.about.inv.lamp", {"kind": "light", "area": "Cellar"}),
+        ("agent.knx.house.lamp", {"address": "1/0/1", "kind": "light", "dest": "home.cellar.lamp", "src": "mqtt.lamp"}),
+    ],
+)
+def test_a_plain_rule_wakes_the_steward_if_it_can_find_a_special_path(path: str, entry: dict[str, Any]) -> None:
+    house = EditedHouse(0)
+    for rule in [rule for rule in house.entries if rule.is_below(RULES) and rule != RULES]:
+        house.write(rule, None)
+    host = Host(house)
+    house.write(Path.parse(path), entry)
+    assert host.is_woken()
+    host.run_steward()
+    house.write(RULES / ("cellar",), {"in": "Cellar", "while": "home.dark", "do": {"lamp": True}})
+    assert host.wanted_rights() != host.rights
+    assert host.is_woken()
+
+
 @pytest.mark.slow
 def test_an_edit_that_wakes_no_steward_changes_no_rights() -> None:
     skipped = 0

@@ -85,6 +85,14 @@ def test_only_the_changed_entries_are_parsed_again(parsed: Counter[str]) -> None
     assert parsed == {"light": 1, "home-hall-fan": 1}
 
 
+def test_an_apply_without_a_deleted_helper_makes_it_a_plain_value_again() -> None:
+    entries = {RULES / ("light",): {"when": "home.motion", "if": "home.guests", "do": {"home.lamp": True}}}
+    last = None
+    for in_files, helpers in (({P("@.about.home.guests"): {}}, (P("home.guests"),)), ({}, ())):
+        last = survey(entries | {RECORD: record_of(entries | in_files)}, earlier=last)
+        assert last.plans[RULES].plan.bindings[RULES / ("light",)].helpers == helpers
+
+
 def test_a_rule_that_is_written_again_gets_its_new_time() -> None:
     path, memo = RULES / ("light",), Memo()
     for time in (NOON, NOON + timedelta(hours=1)):
