@@ -12,7 +12,6 @@ import shutil
 import sqlite3
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
@@ -23,6 +22,7 @@ from typing import Final
 import anyio
 
 from bench.flash import written_by
+from bench.history import cpu_ms
 from kvagents.framework.past import Past
 from kvagents.framework.past.track import DAY, HOUR, SECOND, Track, edges_of, summarized
 from kvagents.series import edits
@@ -60,15 +60,16 @@ def year() -> Track:
     return Track(times, [round(15 + 8 * math.sin(at / DAY * math.tau), 2) for at in times])
 
 
-def best_ms(query: Callable[[], object]) -> float:
-    """The fastest of nine runs."""
+def best_ms(query: Callable[[], object], pid: int | None = None) -> float:
+    """Return the least CPU time of nine runs, in the server with this `pid` or else in this process."""
+    pids = [pid or os.getpid()]
     found = []
     for _ in range(9):
-        began = time.perf_counter()
+        began = cpu_ms(pids)
         if not query():
             raise RuntimeError("a query returned nothing")
-        found.append(time.perf_counter() - began)
-    return min(found) * 1_000
+        found.append(cpu_ms(pids) - began)
+    return min(found)
 
 
 def embedded(folder: FilePath, data: Readings, long: Track) -> list[float]:
@@ -122,14 +123,11 @@ def victoria(folder: FilePath, data: Readings, long: Track) -> list[float]:
     with server:
         day = {"match[]": "long_value", "start": (END - DAY) // SECOND, "end": END // SECOND}
         days = {"query": "rollup(long_value[1d])", "start": START // SECOND, "end": END // SECOND, "step": "1d"}
-        day_ms = best_ms(lambda: server.fetch("/api/v1/export", None, **day))
-        year_ms = best_ms(lambda: b"values" in server.fetch("/api/v1/query_range", None, nocache=1, **days))
+        day_ms = best_ms(lambda: server.fetch("/api/v1/export", None, **day), server.process.pid)
+        year_ms = best_ms(
+            lambda: b"values" in server.fetch("/api/v1/query_range", None, nocache=1, **days), server.process.pid
+        )
         return [size / len(data), math.nan, day_ms, year_ms]
-
-
-def cpu_s(pid: int) -> float:
-    """The CPU time of a process so far."""
-    return sum(map(int, FilePath(f"/proc/{pid}/stat").read_text().split()[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
 async def live(address: str, pid: int) -> str:
@@ -142,11 +140,11 @@ async def live(address: str, pid: int) -> str:
             while not await past.agents():  # another process starts
                 await anyio.sleep(0.2)
         await anyio.sleep(1)
-        before = cpu_s(pid)
+        before = cpu_ms([pid])
         for first in range(0, LIVE, 20):
             await kv.batch([Put(SENSORS[n % 200], n / 10) for n in range(first, first + 20)], timeout=60)
         await anyio.sleep(2)
-        used = cpu_s(pid) - before
+        used = (cpu_ms([pid]) - before) / 1000
         count = len([change async for change in past.changes(SENSORS, since, since + timedelta(days=1))])
         return f"agent: recorded {count} of {LIVE} changes, {count / used:.0f} per second of CPU"
 
