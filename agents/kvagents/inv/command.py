@@ -9,7 +9,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console
+from kvagents.framework.cli.console import FOLDER, AgentGroup, Console, check_file_name
 from kvagents.inv import cabling, store, views
 from kvagents.inv.check import check
 from kvagents.inv.edit import Draft, existing
@@ -18,7 +18,6 @@ from kvagents.inv.fields import InventoryError, Port
 from kvagents.inv.formats import ansible, dhcp, dnsmasq, dot, hosts, lldp, netbox
 from kvagents.inv.formats.merge import Merge, decode, merge_into
 from kvagents.inv.model import size_of
-from kvnode.cli.arguments.file_names import FOLDER, check_file_name
 from kvnode.data.text.plural import counted
 
 MAX_FILE_MIB: Final = 8

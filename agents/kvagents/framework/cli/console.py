@@ -26,6 +26,9 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.errors import Unreachable as Unreachable
 from kvnode.cli.arguments.durations import Days as Days
 from kvnode.cli.arguments.durations import Seconds as Seconds
+from kvnode.cli.arguments.file_names import FOLDER as FOLDER
+from kvnode.cli.arguments.file_names import check_file_name as check_file_name
+from kvnode.cli.arguments.file_names import promised as promised
 from kvnode.cli.arguments.hints import warn_if_no_point as warn_if_no_point
 from kvnode.cli.arguments.idle_options import applies_only as applies_only
 from kvnode.cli.arguments.idle_options import is_given as is_given

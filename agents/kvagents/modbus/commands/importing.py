@@ -9,8 +9,7 @@ from typing import Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, command
-from kvnode.cli.arguments.file_names import check_file_name
+from kvagents.framework.cli.console import Console, check_file_name, command
 from kvnode.data.text.encodings import NotText, decode_export
 
 MAX_BYTES: Final = 1024 * 1024

@@ -15,7 +15,7 @@ from typing import Any, Final, TextIO
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, check_file_name, promised
 from kvagents.framework.past.track import Track, between, interleaved
 from kvagents.series.commands.common import check_period, opened
 from kvagents.series.formats import EPOCH, MICROSECOND, iso, isos
@@ -23,7 +23,6 @@ from kvagents.series.formats.cells import write_value
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.remote.names import filled
 from kvagents.series.tables import NEVER
-from kvnode.cli.arguments.file_names import check_file_name, promised
 from kvnode.core.path import Path
 from kvnode.data.text.csv_text import inert
 from kvnode.data.text.plural import counted

@@ -11,11 +11,10 @@ from pathlib import Path as FilePath
 import anyio.to_thread
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, halfway, portion
+from kvagents.framework.cli.console import FOLDER, Console, check_file_name, halfway, portion
 from kvagents.framework.past.track import micros
 from kvagents.series.backup import copy_store
 from kvagents.series.commands.common import call, inventories, local, shown
-from kvnode.cli.arguments.file_names import FOLDER, check_file_name
 from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
 
