@@ -29,6 +29,8 @@ SETTLE_S: Final = 900.0
 """Interval in which the pages for bills catch up with the points."""
 MOST_RAW: Final = 30_000
 """A plot of several days with more points than this is drawn from the hours."""
+MOST_RAW_IN_TWO_DAYS: Final = 100_000
+"""The limit for up to two days, which have few hours. A single day is always drawn from its points."""
 
 T = TypeVar("T")
 
@@ -147,7 +149,8 @@ class File:
             id = store.series[path].id
             if store.hourly.frozen(id, start - HOUR + 1_000, end, most=1):
                 return True
-            return end - start > 2 * DAY + HOUR and store.blocks.size(id, start, end)[0] > MOST_RAW
+            most = MOST_RAW if end - start > 2 * DAY + HOUR else MOST_RAW_IN_TWO_DAYS
+            return end - start > DAY + HOUR and store.blocks.size(id, start, end)[0] > most
 
         return await self.use(read)
 

@@ -261,6 +261,16 @@ def test_stored_pages_open(tmp_path: FilePath):
         assert first_day(store) == pytest.approx([7200, 2400])
 
 
+@pytest.mark.slow
+def test_a_plot_reads_at_most_a_day_of_dense_points(tmp_path: FilePath):
+    with closing(Store(tmp_path, START)) as store:
+        store.name([(GRID, About())])
+        edits.insert(store, GRID, None, track(dict.fromkeys(range(START, START + 30 * HOUR, SECOND), 1)))
+        is_coarse = File(store, tmp_path, None).is_coarse
+        found = [anyio.run(is_coarse, GRID, START, START + hours * HOUR) for hours in (25, 26, 48)]
+        assert found == [False, False, True]
+
+
 def test_a_day_of_directions_either_side_of_north_is_north(tmp_path: FilePath):
     with closing(Store(tmp_path, START)) as store:
         store.name([(GRID, About(unit="°", kind="wind_direction"))])
