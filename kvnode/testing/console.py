@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.util
+import multiprocessing
 import os
 import sys
 import time
@@ -65,7 +66,8 @@ def each_seed(
     if jobs <= 1 and set_up is None:
         yield from map(run, seeds)
         return
-    with ProcessPoolExecutor(jobs, initializer=set_up) as pool:
+    # Only a fork knows the functions of a package's __main__.
+    with ProcessPoolExecutor(jobs, multiprocessing.get_context("fork"), initializer=set_up) as pool:
         yield from pool.map(run, seeds, chunksize=chunk)
 
 
