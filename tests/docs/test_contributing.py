@@ -6,11 +6,12 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-DIFFS = re.findall(r"`([\w/]+\.py)`[^\n]*\n\n```diff\n(.*?)```", (ROOT / "CONTRIBUTING.md").read_text(), re.DOTALL)
+TEXT = (ROOT / "CONTRIBUTING.md").read_text()
+DIFFS = re.findall(r"`([\w/]+\.(?:py|js))`[^\n]*\n\n```diff\n(.*?)```", TEXT, re.DOTALL)
 
 
 def test_each_exercise_has_a_diff():
-    assert len(DIFFS) == 3
+    assert len(DIFFS) == 4
 
 
 @pytest.mark.parametrize(("file", "diff"), DIFFS, ids=[file for file, _ in DIFFS])
