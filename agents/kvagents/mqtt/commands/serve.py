@@ -81,9 +81,9 @@ async def serve(console: Console, node: tuple[str, ...], **given: Any) -> AfterL
     return AfterLoop(launch(nodes_of(click.get_current_context(), node), **given).run)
 
 
-def launch(node: Sequence[str], **given: Any) -> Launch:
+def launch(node: Sequence[str], log_level: str = "info", **given: Any) -> Launch:
     """Check the options of ``kv mqtt serve``, and prepare the broker. Raises UsageError."""
-    from kvagents.mqtt.commands.serve_run import prepared
+    from kvagents.framework.running.server import Launch
 
     for text in node:
         address_option("--node", text, None)
@@ -119,4 +119,10 @@ def launch(node: Sequence[str], **given: Any) -> Launch:
         )
     if isinstance(given.get("kv_login"), str):  # a house's file may have one name in place of a list
         given["kv_login"] = [given["kv_login"]]
-    return prepared(listen, node, **given)
+
+    async def run() -> None:
+        from kvagents.mqtt.commands.serve_run import run_broker  # kv apply checks the options, and needs no broker
+
+        await run_broker(listen, node, **given)
+
+    return Launch("mqtt", log_level, run)

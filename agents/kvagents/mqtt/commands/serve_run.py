@@ -13,7 +13,6 @@ from typing import Final
 import anyio
 
 from kvagents.framework.running.late_key import run_with_key
-from kvagents.framework.running.server import Launch
 from kvagents.mqtt.io.listeners import Certificate, ListenAddress
 from kvagents.mqtt.io.serve import CONNECTIONS, Options, serve
 from kvnode.client import Address
@@ -22,7 +21,7 @@ from kvnode.data.system.descriptors import SPARE, raise_limit
 log: Final = logging.getLogger(__name__)
 
 
-def prepared(
+async def run_broker(
     listen: Mapping[str, Sequence[Address]],
     nodes: Sequence[str],
     *,
@@ -32,7 +31,6 @@ def prepared(
     users: str | None = None,
     data: str | None = None,
     name: str | None = None,
-    log_level: str = "info",
     insecure: bool = False,
     cluster_users: bool = False,
     will_grace: float | None = None,
@@ -40,8 +38,8 @@ def prepared(
     allow_anonymous: bool = False,
     address: str | None = None,
     kv_login: Sequence[str] = (),
-) -> Launch:
-    """Prepare the broker. `listen` maps each listener option to its addresses."""
+) -> None:
+    """Run the broker. `listen` maps each listener option to its addresses."""
     places = [
         ListenAddress(a, "tls" in way, "websocket" in way) for way, addresses in listen.items() for a in addresses
     ]
@@ -62,7 +60,7 @@ def prepared(
         address=address or "",
         kv_logins=tuple(kv_login),
     )
-    return Launch("mqtt", log_level, partial(run_with_key, partial(_run, options), folder, nodes, "kv mqtt install"))
+    await run_with_key(partial(_run, options), folder, nodes, "kv mqtt install")
 
 
 async def _run(options: Options) -> None:
