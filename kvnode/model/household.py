@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from operator import is_
 from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.path import Path, PathError
@@ -16,6 +17,7 @@ from .device_model.entrances import can_open, opens, shuts
 from .device_model.finding import devices_among
 from .effects import OPENINGS, Effect, effects_in
 from .points import Points
+from .quality import AgentStatus
 
 BRANCH_DEPTH: Final = 2
 """Devices are found within one branch at a time, such as ``home.hall``, so that a large house stalls no node."""
@@ -51,6 +53,9 @@ class Household:
         self._by_branch: Final[dict[tuple[str | int, ...], list[Path]]] = {}
         self._by_entry: Final[dict[tuple[str | int, ...], list[Path]]] = {}
         self._devices: Final[dict[tuple[str | int, ...], Devices]] = {}
+        self._causes: set[str] = set()
+        """The paths that have an effect, and the weeks, according to `_causes_from`."""
+        self._causes_from: list[AgentStatus] = []
 
     @property
     def is_empty(self) -> bool:
@@ -66,6 +71,17 @@ class Household:
         """Return False if the branch of `path` has no point, and no point takes its commands at `path`."""
         self._refresh()
         return path[:BRANCH_DEPTH] in self._by_branch or path in self._by_command
+
+    def may_reach_device(self, path: Path) -> bool:
+        """Return False if a write to `path` acts on no device: neither directly, nor through a group, week or rule."""
+        if self.may_belong_to_device(path) or self.points.group(path) is not None:
+            return True
+        statuses = list(self.points.statuses.values())
+        if len(statuses) != len(self._causes_from) or not all(map(is_, statuses, self._causes_from)):
+            self._causes = {effect.path for effect in (*self.effects(), *self.published_openings())}
+            self._causes.update(str(week.get("path")) for week in self._weeks())
+            self._causes_from = statuses
+        return bool(self._causes) and str(path) in self._causes
 
     def configured_below(self, entry: tuple[str | int, ...]) -> list[Path]:
         """Return the points that an agent's entry configures, or one below it."""
@@ -171,13 +187,15 @@ class Household:
 
     def _followers_of(self, week: Path) -> Iterator[Path]:
         """Yield the points that follow a week, according to the statuses of the rules agents."""
+        for line in self._weeks():
+            if line.get("path") == str(week):
+                yield from paths_in(line.get("sets"))
+
+    def _weeks(self) -> Iterator[dict[str, Any]]:
         for status in self.points.statuses.values():
             lines = status.entry.get("weeks")
-            if not isinstance(lines, list):
-                continue
-            for line in lines:
-                if isinstance(line, dict) and line.get("path") == str(week):
-                    yield from paths_in(line.get("sets"))
+            if isinstance(lines, list):
+                yield from (line for line in lines if isinstance(line, dict))
 
     def _refresh(self) -> None:
         points = self.points

@@ -53,7 +53,8 @@ def refusal(household: Household, rights: Rights, path: Path, value: Any = None)
     """
     if reason := beyond_everyday_use(household, rights, path):
         return reason
-    if reason := refusal_of(household, rights, household.consequences(path, value)):
+    reaches_device = household.may_reach_device(path)  # most writes need no search through all rules
+    if reaches_device and (reason := refusal_of(household, rights, household.consequences(path, value))):
         return reason
     if rights.visit is not None and household.points.point(path).about.role == PartRole.SETTING:
         return f"change the setting {path}; the family can"

@@ -20,6 +20,9 @@ from kvnode.data.system.descriptors import SPARE, raise_limit
 
 log: Final = logging.getLogger(__name__)
 
+COLLECT_EVERY: Final = 20_000
+"""The number of new objects after which Python looks for garbage. Most messages of a burst are gone by then."""
+
 
 async def run_broker(
     listen: Mapping[str, Sequence[Address]],
@@ -69,3 +72,4 @@ async def _run(options: Options) -> None:
         addresses = await tasks.start(serve, options)
         log.info("listening", extra={"address": ", ".join(map(str, addresses)), "nodes": ", ".join(options.nodes)})
         gc.freeze()  # objects created during startup live forever, so the collector can skip them
+        gc.set_threshold(COLLECT_EVERY)
