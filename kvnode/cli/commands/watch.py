@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -12,12 +11,11 @@ import asyncclick as click
 
 from kvnode.cli.arguments.hints import nothing_below, warn_if_outside
 from kvnode.cli.arguments.idle_options import applies_only, overridden_by
-from kvnode.cli.arguments.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
+from kvnode.cli.arguments.rows import below_argument, depth_option, keys_option, pattern_option
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
 from kvnode.cli.entries.described import may_be_group
 from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
-from kvnode.cli.output.render import Output, short_value
 from kvnode.cli.output.stdout import while_read
 from kvnode.cli.output.template import template_option, values_output
 from kvnode.cli.processes.ending import in_order
@@ -90,6 +88,7 @@ async def watch(
     by the next run. If the node lacks changes that an earlier run has reported, the watch waits for it to catch up.
     After --timeout (default here: 10 s), it gives up with exit code 3.
     """
+    from kvnode.cli.entries.watched import End, print_item
     from kvnode.client import Gap, SavedWatch
     from kvnode.client.streams import RESUME_WAIT_S
 
@@ -104,7 +103,7 @@ async def watch(
     handler = _handler_for(program, keys=keys) if program else None
     console.endless = True
     out = values_output(console, template, _COLUMNS)
-    end = _End(snapshot, count)
+    end = End(snapshot, count)
 
     def open_watch(client: Client) -> WatchStream | SavedWatch:
         wait_s = console.timeout_s if console.timeout_given else RESUME_WAIT_S
@@ -127,7 +126,7 @@ async def watch(
                     complain(hint)
                 may_be_empty = False
                 if handler is None:
-                    _print(out, change, keys)
+                    print_item(out, change, keys)
                 elif end.is_current or handles_snapshot or isinstance(change, Gap):
                     await _handle(handler, change, link.address, saved)
                 if end.is_reached(change):
@@ -167,18 +166,6 @@ def _advice_if_behind() -> Iterator[None]:
         raise CliError(f"{error}; {advice}", Exit.UNREACHABLE) from None
 
 
-def _print(out: Output, item: Change | Uptodate | Gap, keys: bool) -> None:
-    from kvnode.client import Change, Gap
-    from kvnode.client.rows import change_row
-
-    if not out.tabular:
-        out.record(change_row(item, keys=keys), partial(_human, item))
-    elif isinstance(item, Gap):
-        complain(f"changes may have been missed: {item.reason}")
-    elif isinstance(item, Change):
-        out.record(change_row(item, keys=keys) | {"deleted": item.deleted}, str)
-
-
 def _handler_for(program: tuple[str, ...], *, keys: bool) -> Handler:
     from kvnode.cli.processes.handler import Handler
 
@@ -194,51 +181,3 @@ async def _handle(handler: Handler, item: Change | Uptodate | Gap, address: str,
         has_succeeded = await handler.run(item, address)
         if saved is not None and not has_succeeded:
             saved.redeliver()
-
-
-class _End:
-    """The stop condition of a watch."""
-
-    def __init__(self, snapshot: bool, count: int | None) -> None:
-        self._snapshot = snapshot
-        self._left = count
-        self.is_current = False
-
-    @staticmethod
-    def is_marker(change: Change | Uptodate | Gap) -> bool:
-        """Return True for the marker that ends the snapshot."""
-        from kvnode.client import Uptodate
-
-        return isinstance(change, Uptodate)
-
-    def is_reached(self, change: Change | Uptodate | Gap) -> bool:
-        """Count an item, and return True if it is the last one."""
-        from kvnode.client import Change
-
-        if self.is_marker(change):
-            self.is_current = True
-            return self._snapshot
-        if self._left is None or not self.is_current or not isinstance(change, Change):
-            return False
-        self._left -= 1
-        return self._left == 0
-
-
-def _human(change: Change | Uptodate | Gap) -> str:
-    from kvnode.client import MISSING, OMITTED, Gap, Uptodate
-
-    if isinstance(change, Uptodate):
-        return "-- up to date --" if change.is_current else "-- not current: the node is behind --"
-    if isinstance(change, Gap):
-        return f"-- gap: {change.reason} --"
-    if not change.node:
-        return f"--:--:--  {change.path} gone"
-    clock = change.time.astimezone().strftime("%H:%M:%S")
-    if change.value is OMITTED:
-        what = "written"
-    else:
-        what = "deleted" if change.value is MISSING else f"= {short_value(change.value)}"
-    if change.expired:
-        what += f" (stale: {lease_text(change, datetime.now(UTC))})"
-    by = f"{change.node}, {change.author}" if change.author else change.node
-    return f"{clock}  {change.path} {what}  ({by})"

@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
@@ -126,6 +127,7 @@ def _elements(path: str, separator: str, into: Imported) -> Iterable[str | int]:
     return Path.parse(path if into.options.separator else _IPV4.sub(lambda ip: ip[0].replace(".", ":."), path))
 
 
+@lru_cache(16_384)  # each cell is tried with both marks before it is read
 def _number(cell: str, mark: str) -> Any:
     cell = cell.replace("\u2212", "-")
     if not _NUMBERS[mark].fullmatch(cell) or _IPV4.fullmatch(cell) or re.fullmatch(r"\+\d{7,}", cell):
