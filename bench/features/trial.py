@@ -109,7 +109,8 @@ def _once_quiet() -> Counter[str]:
     used = _servers_s()
     for _ in range(MOST_GLANCES):
         time.sleep(GLANCE_S)
-        earlier, used = used, _servers_s()
+        earlier = used
+        used = _servers_s()
         if used.total() - earlier.total() < GLANCE_S * QUIET_SHARE:
             break
     return used

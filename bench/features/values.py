@@ -282,8 +282,8 @@ def _etcd_list_http(etcd: Etcd) -> None:
 def _etcd_get_http(etcd: Etcd) -> None:
     values = values_of(etcd.trial, STORED)
     with etcd.http() as http, etcd.trial.timed():
-        found = [http.ask("POST", "kv/range", Etcd.fields(key=path))["kvs"] for path, _ in values]
-    check(len(found), etcd.trial.count)
+        answers = [http.ask("POST", "kv/range", Etcd.fields(key=path))["kvs"] for path, _ in values]
+    check(len(answers), etcd.trial.count)
 
 
 MANY: Final = (1_000, 10_000, 100_000)

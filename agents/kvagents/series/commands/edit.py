@@ -118,31 +118,31 @@ async def import_(console: Console, *, file: str, since: datetime, until: dateti
         history = await _history(console, given["only"], since) if file == HISTORY else None
         with _explaining_a_full_disk(), usage_errors(str(file)), console.progress() as progress, ExitStack() as files:
             staging = Staging(files.enter_context(TemporaryFile()))
-            found = staging.paths
+            paths = staging.paths
             rows = read_file(_rereadable(file, files), hints, target) if history is None else history
             for batch in selection.batches(rows):
                 staging.add(batch)
-                total = sum(staged.rows for staged in found.values())
+                total = sum(staged.rows for staged in paths.values())
                 progress.show(f"checking: {total} rows", total)
-            if not found:
+            if not paths:
                 raise ValueError(next(reversed(skipped.reasons), "found nothing to import"))
-            ties = {path: _ties(staging, path, are_allowed=given["keep_ties"]) for path in found}
+            ties = {path: _ties(staging, path, are_allowed=given["keep_ties"]) for path in paths}
             stack.push(files.pop_all())
         skipped.show()
         _warn_of_unmatched(given["only"], given["map"], selection.names)
         if given["dry_run"]:
             console.show(
-                ("PATH", "UNIT", "ROWS", "FIRST", "LAST"), [_surveyed(*item) for item in sorted(found.items())]
+                ("PATH", "UNIT", "ROWS", "FIRST", "LAST"), [_surveyed(*item) for item in sorted(paths.items())]
             )
             return
         async with console.session() as session:
-            agents = await _importers(session.client, found, given["agent"])
+            agents = await _importers(session.client, paths, given["agent"])
             new = await _send(console, session.client, agents, _parts(staging, ties), total)
     hours = f" and {counted(new['hours'], 'hour')} of statistics" if new["hours"] else ""
     known = f"; {new['known']} were already there" if new["known"] else ""
     left = f"; skipped {skipped.count}" if skipped.count else ""
-    text = f"imported {counted(new['points'], 'point')}{hours} into {counted(len(found), 'path')}{known}{left}"
-    console.answer({**new, "paths": len(found), "skipped": skipped.count}, text)
+    text = f"imported {counted(new['points'], 'point')}{hours} into {counted(len(paths), 'path')}{known}{left}"
+    console.answer({**new, "paths": len(paths), "skipped": skipped.count}, text)
 
 
 @dataclass(slots=True)

@@ -114,7 +114,9 @@ class Staging:
 
 def do_units_clash(unit: str | None, other: str | None) -> bool:
     """Return True if both units are known, and one cannot be converted to the other."""
-    return bool(unit and other and unit != other and not conversion(unit, other))
+    if not unit or not other:
+        return False
+    return unit != other and not conversion(unit, other)
 
 
 def _as_text(value: Any) -> str:

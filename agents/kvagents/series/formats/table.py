@@ -49,7 +49,8 @@ class _Table:
         self._may_be_iso: Final = len(header.times) == 1 and not hints.time_format
 
     def rows(self, records: Iterable[tuple[int, list[str]]]) -> Iterator[Row]:
-        header, hints = self._header, self._hints
+        header = self._header
+        hints = self._hints
         path_column = next(iter(header.having("path")), None)
         label_columns = self._habits.labels
         unit_columns = _unit_columns(header, self._habits)
@@ -180,7 +181,8 @@ def _json_row(line: str, timelines: dict[str, Timeline], hints: Hints) -> Row:
     try:
         fields = json.loads(line)
         given = {read_title(key).role: value for key, value in fields.items()}
-        when, value, unit = str(given.get("time") or given["date"]), given["value"], given.get("unit")
+        when = str(given.get("time") or given["date"])
+        value = given["value"]
     except (ValueError, AttributeError, KeyError, RecursionError):
         raise ValueError("expected one JSON object per line, with time, path and value") from None
     path = str(given.get("path") or "")
@@ -188,4 +190,5 @@ def _json_row(line: str, timelines: dict[str, Timeline], hints: Hints) -> Row:
         zones = {title.role: title.zone for title in map(read_title, fields)}
         timelines[path] = Timeline(hints.zone or zones.get("time") or zones.get("date"))
     time = timelines[path].place(read_datetime(when, hints.time_format))
+    unit = given.get("unit")
     return Row(path, time, value, str(unit) if unit else None)
