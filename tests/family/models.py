@@ -67,7 +67,7 @@ YALE_LOCK = Model("Yale", "YRD226 TSDB", {"closuresDoorLock": {"lockState": 1}, 
 
 SONOFF_CONTACT = CONTACT._replace(clusters={**_ZONE, **_BATTERY})
 AQARA_CONTACT = Model("LUMI", "lumi.sensor_magnet.aq2", {"genOnOff": {"onOff": 0}}, True)
-SONOFF_MOTION = Model("eWeLink", "MS01", {**_ZONE, **_BATTERY}, True)
+SONOFF_MOTION = Model("eWeLink", "MS01", {"ssIasZone": {**_ZONE["ssIasZone"], "zoneType": 0x0D}, **_BATTERY}, True)
 HUE_MOTION = Model(
     "Philips",
     "SML001",
