@@ -791,6 +791,7 @@ components:
         deleted: {type: boolean}
         cut: {type: boolean}
         time: {$ref: "#/components/schemas/Time"}
+        happened: {type: string, description: "When a late report was made. Absent if it was not held up."}
         author: {type: string}
         node: {type: string}
         after: {type: object, additionalProperties: {type: integer}, description: What the writer had seen.}
@@ -831,6 +832,7 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         value: {$ref: "#/components/schemas/Value"}
         time: {type: string}
+        happened: {type: string, description: "When a late report was made. Absent if it was not held up."}
         quality: {enum: [fresh, stale, fault, lost, missing, unknown]}
         reason: {type: string}
         since: {type: string}
@@ -889,6 +891,8 @@ components:
         command: {type: object, description: "The last command: path, value, time, author and outcome."}
         rule: {type: object, description: "The name of the rule behind the value, and that run."}
         agent: {type: object, description: "The name of the controller behind the value, and its reasons."}
+        parts: {type: array, items: {type: object}, description: "The device's other controls that have another cause: each with path and value, and the fields of a cause."}
+        members: {type: array, items: {type: string}, description: "The points of a group that no bus has."}
       additionalProperties: true
     Bill:
       type: object
@@ -1221,6 +1225,7 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         value: {$ref: "#/components/schemas/Value"}
         time: {$ref: "#/components/schemas/Time"}
+        happened: {type: string, description: "When a late report was made. Absent if it was not held up."}
         author: {type: string}
         node: {type: string}
         dots: {type: array, items: {$ref: "#/components/schemas/Dot"}}

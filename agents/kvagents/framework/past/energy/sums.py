@@ -1,6 +1,7 @@
 """The energy, money and gaps of single series in each period of a bill.
 
-This goes through the pages of :mod:`..flows` one at a time, so that memory does not depend on the length of a period.
+This goes through the pages of :mod:`kvagents.framework.past.flows` one at a time, so that memory does not depend on the
+length of a period.
 The cost of a stretch is the sum of price times energy. With running totals, that is the sum of the total at each change
 of the price, times that change. A fixed price thus needs two numbers of a page, and a night rate two for each day.
 """
