@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.expression import with_names
 from kvagents.rules.model.state import State, state_of
-from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.parsing.rule import Aggregate, Rule
 from kvnode.core.path import Path
 
 _BY_PATH: Final = ("wants", "finish", "earlier", "heard", "owed", "footprint", "endings", "seen_at", "past")
@@ -34,6 +34,17 @@ class Renamed(NamedTuple):
     def is_followed_by(self, rule: Rule) -> bool:
         """Return False for a rule that still sets an old path."""
         return not any(write.path.is_below(self.old) for write in rule.writes)
+
+    def concerns(self, rule: Rule) -> bool:
+        """Return True if a rule may read or set anything at, above or below the old or the new path."""
+        sources = (*rule.inputs.values(), *rule.when.values())
+        paths = [source.pattern.prefix if isinstance(source, Aggregate) else source for source in sources]
+        paths += [act.path for step in (*rule.do, *rule.otherwise) for act in step.acts]
+        paths += [path for write in rule.writes for path in (write.command, write.device)]
+        paths += [found.device for found in rule.found]
+        if rule.gesture is not None:
+            paths += [*rule.gesture.keys, *rule.gesture.other_keys]
+        return any(path.is_below(moved) or moved.is_below(path) for path in paths for moved in self)
 
     def state(self, entry: Any) -> Any:
         """Return a stored state with the new paths. Values stay as they are, even if they look like a path."""
