@@ -6,6 +6,7 @@ import gc
 import importlib.util
 import logging
 import signal
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Final
@@ -19,10 +20,14 @@ START_S: Final = 10.0
 """Objects that exist this long after the start are treated as permanent."""
 _FULL_PASS_AFTER: Final = 1_000
 """Until then, the collector makes this many partial passes before a full one, which would block a starting driver."""
+_SWITCH_S: Final = 0.0005
+"""While a worker thread plans, the loop waits this long for the interpreter after each system call. Python's default
+is 5 ms, and a command takes dozens of calls."""
 
 
 def run_loop(main: Callable[[], Awaitable[None]]) -> None:
     """Run `main` on a new event loop, using uvloop if it is installed."""
+    sys.setswitchinterval(_SWITCH_S)
     anyio.run(main, backend_options={"use_uvloop": importlib.util.find_spec("uvloop") is not None})
 
 
