@@ -148,6 +148,18 @@ def test_an_adult_hides_a_device_and_brings_it_back(chromium, house):
     house.apply()
 
 
+def test_the_change_of_a_role_can_be_undone(house, owner):
+    invited(house, "Lee", "--room", "Den", "--until", "3d")
+    page = owner.open("#/setup")
+    person = page.locator(".person", has_text="Lee")
+    button(person, "Edit").tap()
+    page.get_by_label("Role").select_option("adult")
+    button(page, "Save").tap()
+    expect(person).to_contain_text("Adult")
+    button(page.locator(".toasts"), "Undo").tap()
+    expect(person).to_contain_text("Guest in Den")
+
+
 def test_an_agent_is_stopped_started_and_restarted(house, owner):
     page = owner.open("#/agents/knx%2Fhouse")
     button(page.locator(".agent-controls"), "Stop").tap()

@@ -4,7 +4,7 @@ import { withLastUse } from "./access.js";
 import { ask } from "./api.js";
 import { live } from "./live.js";
 import { say } from "./parts.js";
-import { Refusal, form } from "./saving.js";
+import { Refusal, form, perform } from "./saving.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
 import { locale, t } from "./words.js";
@@ -75,7 +75,10 @@ export async function changeRole(person, allRooms) {
   /** @type {string[]} */
   let warnings = [];
   const save = async () => ({ warnings } = await ask(routeOf(person), { method: "PUT", body: chosen() }));
-  if (await form({ title: person.user, fields: element, yes: t("Save"), save })) say(t("Saved."));
+  const { role, rooms, until, entrances } = person;
+  const former = role === "guest" ? { role, rooms, until } : { role, entrances: role === "child" ? !!entrances : undefined };
+  const undo = () => perform(routeOf(person), () => ask(routeOf(person), { method: "PUT", body: former }).then(() => say(t("Undone."))));
+  if (await form({ title: person.user, fields: element, yes: t("Save"), save })) say(t("Saved."), t("Undo"), () => void undo());
   return warnings;
 }
 
