@@ -126,7 +126,8 @@ def _fitted(value: Any, text: str, field: Field) -> Any:
 def _anything(text: str, field: Field) -> Any:
     """Read a text for a value without a type. A mark that occurs twice makes it a text, such as an address."""
     spelled = _NUMBER.fullmatch(text)
-    if spelled and not spelled["rest"] and text.count(".") <= 1 and text.count(",") <= 1:
+    repeats_a_mark = text.count(".") > 1 or text.count(",") > 1
+    if spelled and not spelled["rest"] and not repeats_a_mark:
         with suppress(ValueTextError):
             if (plain := _plainly_spelled(text, field.decimal_mark)) is not None:
                 return parse_value(plain)

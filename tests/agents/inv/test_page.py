@@ -49,4 +49,4 @@ def test_a_phone_is_chosen_among_those_that_were_seen(tab, web):
     page.get_by_role("button", name="Save").click()
     entry = {"dest": "home.people.zoe_marie", "phone": "02:00:00:00:00:42"}
     web.wait_for("agent.inv.house.home-people-zoe_marie", entry)
-    expect(card.get_by_role("link", name="home.people.zoe_marie")).to_be_visible()
+    expect(card.get_by_role("link", name="Zoe marie")).to_be_visible()
