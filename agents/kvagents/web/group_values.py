@@ -35,7 +35,7 @@ class GroupValues:
         """Find the groups again, after the devices have changed."""
         parts = (part for device in self._index.devices.values() if device.members for part in device.parts)
         paths = (part.path for part in parts if part.point.is_group and self._covers(part.path))
-        groups = {path: group for path in paths if (group := self._index.points.group(path))}
+        groups = {path: group for path in paths if (group := self._index.points.group(path)) and group.points}
         if groups != self._groups:
             self._groups = groups
             self._by_member = {}
