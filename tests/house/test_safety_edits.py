@@ -117,7 +117,7 @@ def test_the_water_main_stays_shut_while_its_rule_moves_to_another_agent(real_ho
         house.write(values + moved)
         house.apply()
         house.until("home.runs", True)
-        assert "rules/cellar.leak" in house.kv("set", "home.main", "true", code=4)
+        assert "rule cellar.leak" in house.kv("set", "home.main", "true", code=4)
         assert plugs.commands.count(b"true") == 1
 
         house.kv("set", "home.checked", "true")
