@@ -67,7 +67,8 @@ def _is_action(part: Part) -> bool:
 
 def is_switched_off(device: Device, path: Path, value: Any) -> bool:
     """Return True if this value of a part means that the other parts have no effect."""
-    return device.type.name in _SWITCHED and device.main is not None and device.main.path == path and value is False
+    is_main = device.main is not None and device.main.path == path
+    return is_main and device.type.name in _SWITCHED and value is False
 
 
 def is_news(origin: Attribution, told: Iterable[Attribution]) -> bool:

@@ -125,12 +125,9 @@ class Slots:
     def follow(self, before: Any, value: Any) -> None:
         """Replace a reported value that is remembered or kept. A value that a writer has asked for stays."""
         for target in (self.last_value, self.request):
-            if (
-                target is not None
-                and target.cause is Cause.RESTORE
-                and target.command is None
-                and target.value == before
-            ):
+            if target is None or target.command is not None:
+                continue
+            if target.cause is Cause.RESTORE and target.value == before:
                 target.value = value
 
     def fall_back(self, value: Any, reason: Reason, *, restores: bool) -> None:
