@@ -25,7 +25,18 @@ from kvnode.security.rights import Rights
 from .device_index import DeviceIndex, unpacked
 
 _STATUS_KEY: Final = STATUS.key
-_PUBLIC_FIELDS: Final = ("agent", "state", "since", "seen", "every", "errors", "answers", "explains", "zone")
+_PUBLIC_FIELDS: Final = (
+    "agent",
+    "state",
+    "disabled",
+    "since",
+    "seen",
+    "every",
+    "errors",
+    "answers",
+    "explains",
+    "zone",
+)
 _LISTS_OF_VALUES: Final = ("weeks", "scratch", "timers")
 """Each of their items is the path of a value, or has one under ``path``."""
 

@@ -115,3 +115,11 @@ def test_an_adult_sees_no_overruling_after_a_leak_and_since_when_a_device_is_off
         since = house.page("GET", "points/home.den.freezer")["since"]
         expect(tab.open("#/value/home.den.freezer").locator(".hero")).to_contain_text(f"device since {since[11:16]}")
         tab.check("no-contact")
+
+        kv.set("mqtt.freezer.state", "online")
+        attention = tab.open("#/").locator("[data-answer=attention]")
+        expect(attention).to_contain_text("All is well")
+        kv.set("agent.knx.house", kv.get("agent.knx.house").value | {"enabled": False})
+        house.until("@.status.agent.knx.house", lambda status: status.get("disabled") and not status["bindings"])
+        expect(tab.open(f"#/value/{MAIN}").locator(".hero p.quiet").first).to_have_text("no contact with the device")
+        expect(tab.open("#/").locator("[data-answer=attention]")).to_contain_text("no contact")

@@ -8,7 +8,7 @@ import { pattern, split } from "./paths.js";
 import { openQuestions } from "./questions.js";
 import { ALARMS, freshValue, stateWords } from "./states.js";
 import { described, tile } from "./tiles.js";
-import { about, acknowledgement, headline, isDisabled, number, openErrors } from "./values.js";
+import { about, acknowledgement, headline, isDisabled, isOfStoppedAgent, number, openErrors } from "./values.js";
 import { html, nothing, repeat } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -119,11 +119,16 @@ const raisedAlarm = (device) => dangerOf(device) ?? raisedAlarms(device).find((p
 /** @param {Device} device */
 const batteryWarningOf = (device) => device.parts.find((part) => part.kind === "problem" && part.source?.device_class === "battery");
 
+/** @param {Device} device */
+const qualityOf = ({ main }) => (isOfStoppedAgent(main.path) ? "lost" : (live.judged(main.path)?.quality ?? ""));
+
+const stoppedAgents = () => [...live.house.rows.values()].filter((row) => row.status?.disabled).map((row) => row.path);
+
 /** Why a device needs attention, if it does. @param {Device} device */
 function concernOf(device) {
   const alarm = raisedAlarm(device);
   if (alarm) return alarm === device.main ? stateWords(device)[0] : alarm.label;
-  const quality = live.judged(device.main.path)?.quality ?? "";
+  const quality = qualityOf(device);
   if (SILENT.includes(quality)) return quality === "fault" ? t("faulty") : t("no contact");
   const level = freshValue(batteryOf(device));
   if (typeof level === "number" && level < LOW_BATTERY) return t("battery {level} %", { level: number(level, 0) });
@@ -132,7 +137,7 @@ function concernOf(device) {
 
 /** Smoke and water come first, then other alarms, then silence, and a weak battery last. @param {Device} device */
 function urgencyOf(device) {
-  const isSilent = SILENT.includes(live.judged(device.main.path)?.quality ?? "");
+  const isSilent = SILENT.includes(qualityOf(device));
   return [dangerOf(device)?.kind === "smoke", dangerOf(device), raisedAlarm(device), isSilent, true].findIndex(Boolean);
 }
 
@@ -247,7 +252,7 @@ export class Overview {
       if (isComplete) this.#watchValues();
       if (isComplete && !openConflicts()) loadConflicts().catch(() => {}); // the frame asks again
     }
-    const version = `${this.#watch?.isComplete ? this.#watch.version : "loading"} ${messages(null).length} ${openConflicts()}`;
+    const version = `${this.#watch?.isComplete ? this.#watch.version : "loading"} ${messages(null).length} ${openConflicts()} ${stoppedAgents()}`;
     if (version === this.#version) return;
     this.#version = version;
     const people = this.#devices.filter((device) => device.type === "person");

@@ -3,7 +3,7 @@
 import { partOf } from "./devices.js";
 import { live } from "./live.js";
 import { split } from "./paths.js";
-import { about, ago, plain, spoken, verdict, when, withUnit } from "./values.js";
+import { about, ago, isOfStoppedAgent, plain, spoken, verdict, when, withUnit } from "./values.js";
 import { weekSummary } from "./week.js";
 import { t } from "./words.js";
 
@@ -137,7 +137,7 @@ export const reportedAt = (row) => row.happened ?? row.time;
 export function qualityAge(path) {
   /** @type {{quality?: string, since?: string, time?: string} | undefined} */
   const row = live.judged(path);
-  if (row?.quality === "lost" || row?.quality === "fault") return row.since ? ` ${t("since {time}", { time: when(row.since, false) })} (${ago(row.since)})` : "";
+  if (isOfStoppedAgent(path) || row?.quality === "lost" || row?.quality === "fault") return row?.since ? ` ${t("since {time}", { time: when(row.since, false) })} (${ago(row.since)})` : "";
   return row?.time ? `, ${ago(reportedAt(row))}` : "";
 }
 
