@@ -6,7 +6,6 @@ import sys
 from pathlib import Path as FilePath
 from typing import Any
 
-from kvnode.cli.arguments.file_names import ANY_TEXT, check_file_name
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.inputs.stdin import STDIN_FD, read_bytes
 from kvnode.codec.values import MAX_VALUE_BYTES
@@ -34,6 +33,8 @@ def write_value(name: str, path: Path, value: Any) -> None:
     if not isinstance(data, bytes):
         raise CliError(f"the value at {path} is neither bytes nor text; use --format json", Exit.REFUSED)
     if isinstance(value, str):
+        from kvnode.cli.arguments.file_names import ANY_TEXT, check_file_name  # kv set does without
+
         check_file_name(name, ANY_TEXT)
     if name == "-":
         sys.stdout.buffer.write(data)
