@@ -224,7 +224,7 @@ def test_editing_loses_nothing(tab, web):
 
     tab.allow("412")
     button(page, "Edit").click()
-    page.get_by_role("textbox").fill("mine")
+    page.get_by_role("textbox").fill('{"text": "mine"}')
     web.write({"large": "theirs"})
     expect(page.locator(".big")).to_have_text("theirs")
     button(page, "Save").click()
@@ -272,7 +272,7 @@ def test_a_large_board_is_dragged_saved_and_undone(tab, web):
     first, second, *rest = board["tiles"]
     web.wait_for("web.board.home", board | {"tiles": [second, first, *rest]})
     button(page, "Arrange").click()
-    button(page, "Undo").click()
+    button(page, "Undo last save").click()
     web.wait_for("web.board.home", board)
 
 

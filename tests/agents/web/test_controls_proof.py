@@ -160,8 +160,14 @@ def test_the_change_of_a_role_can_be_undone(house, owner):
     expect(person).to_contain_text("Guest in Den")
 
 
-def test_an_agent_is_stopped_started_and_restarted(house, owner):
+def test_an_agent_is_restarted_stopped_and_started(house, owner):
     page = owner.open("#/agents/knx%2Fhouse")
+    house.kv("set", "home.lamp", "true")
+    before = json.loads(house.kv("get", STATUS))
+    button(page, "Restart").dblclick()
+    house.until(STATUS, lambda status: status["state"] == "running" and status["session"] != before["session"])
+    assert house.log.count("restarting, as a user has asked") == 1
+
     button(page.locator(".agent-controls"), "Stop").tap()
     button(page.get_by_role("dialog"), "Stop").tap()
     expect(page.locator(".figures")).to_contain_text("disabled")
@@ -175,14 +181,9 @@ def test_an_agent_is_stopped_started_and_restarted(house, owner):
 
     button(owner.open("#/agents/knx%2Fhouse"), "Start").tap()
     house.until(STATUS, lambda status: "disabled" not in status)
-    house.kv("set", "home.lamp", "true")
-    before = json.loads(house.kv("get", STATUS))
-    button(page, "Restart").dblclick()
-    house.until(STATUS, lambda status: status["state"] == "running" and status["session"] != before["session"])
     expect(tile(owner.open(), "Lamp")).to_have_attribute("data-quality", "fresh")
     tile(page, "Lamp").get_by_role("switch").tap()
     house.until("home.lamp", False)
-    assert house.log.count("restarting, as a user has asked") == 1
 
 
 def test_units_are_chosen_apart_from_the_language(house, owner):
@@ -190,7 +191,7 @@ def test_units_are_chosen_apart_from_the_language(house, owner):
     for label, value, entry in (("Temperatures", "°F", "°F"), ("Language", "de-DE", "de-DE °F")):
         page.get_by_label(label, exact=True).select_option(value)
         house.until("@.locale", entry)
-        page.wait_for_function("tag => JSON.parse(localStorage.locale)?.tag === tag", arg=entry[:-2].strip())
+        page.wait_for_function("tag => JSON.parse(localStorage.locale ?? null)?.tag === tag", arg=entry[:-2].strip())
         expect(page.locator("#locale-degrees")).to_have_value("°F")
     expect(page.locator("h1")).to_have_text("Einrichten")
     owner.check("units")
