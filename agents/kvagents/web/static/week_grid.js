@@ -187,7 +187,7 @@ export class WeekGrid {
     };
     const handle = (/** @type {Slot} */ slot) =>
       html`<span class="handle" data-time=${slot.time} .style=${`left: ${share(minutesOf(slot.time))}`}>${this.#drag?.hasMoved && this.#drag.slot === slot ? html`<b>${withClock(slot.time)}</b>` : nothing}</span>`;
-    return html`<button class="plain day-name" aria-pressed=${day === this.day} aria-label=${dayName(day, "long")} @click=${() => this.#release(day)}>${dayName(day)}</button>
+    return html`<button class="plain day-name" aria-pressed=${day === this.day} @click=${() => this.#release(day)}><span aria-hidden="true">${dayName(day)}</span><span class="hidden-text">${dayName(day, "long")}</span></button>
       <div class="bar ${day === this.day ? "chosen" : ""}" data-day=${day} aria-hidden="true"
         @pointerdown=${(/** @type {any} */ event) => mayEdit && this.#grab(event, day)} @pointermove=${(/** @type {any} */ event) => this.#move(event)}
         @pointerup=${() => this.#release(day)} @pointercancel=${() => this.#cancel()}>
