@@ -384,11 +384,9 @@ def test_connect_an_esp32(open_page: Callable[[str], Walk]) -> None:
 
 PUMP = """
 import sys
-from pymodbus import ModbusDeviceIdentification
 from kvagents.modbus.simulated import Meter, main
 
 registers = [300] * 200
-ModbusDeviceIdentification(info_name={"VendorName": "Pumps", "ProductCode": "P1", "MajorMinorRevision": "1"})
 async def write(self, table, address, values):
     registers[address : address + len(values)] = values
 Meter.read = lambda self, table, address, count: registers[address : address + count]

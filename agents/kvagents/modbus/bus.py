@@ -20,19 +20,17 @@ from typing import Final, cast
 import anyio
 from pymodbus import ModbusException
 from pymodbus.client.base import ModbusBaseClient
-from pymodbus.pdu import ExceptionResponse, ModbusPDU
-from pymodbus.pdu.bit_message import (
-    ReadCoilsRequest,
-    ReadDiscreteInputsRequest,
-    WriteMultipleCoilsRequest,
-    WriteSingleCoilRequest,
-)
-from pymodbus.pdu.register_message import (
-    MaskWriteRegisterRequest,
-    ReadHoldingRegistersRequest,
-    ReadInputRegistersRequest,
-    WriteMultipleRegistersRequest,
-    WriteSingleRegisterRequest,
+from pymodbus.pdu import ModbusPdu, PDUexception
+from pymodbus.pdu.data_message import (
+    PDUmaskWriteRegister,
+    PDUreadCoils,
+    PDUreadDiscreteInputs,
+    PDUreadHoldingRegisters,
+    PDUreadInputRegisters,
+    PDUwriteMultipleCoils,
+    PDUwriteMultipleRegisters,
+    PDUwriteSingleCoil,
+    PDUwriteSingleRegister,
 )
 
 from kvagents.framework import Failed, Lost, TurnedAway
@@ -41,6 +39,7 @@ from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.modbus.bit_blocks import BitBlocks
 from kvagents.modbus.clients import connect_client, make_client
 from kvagents.modbus.config import Line
+from kvagents.modbus.framers import TcpReplyFramer
 from kvagents.modbus.late import Late, shape
 from kvagents.modbus.pending_words import PendingWords
 from kvagents.modbus.registers import ALL_BITS, TABLE_OF_FUNCTION, Table
@@ -58,11 +57,11 @@ BUSY: Final = 6
 BUSY_PAUSES_S: Final = (0.1, 0.4)
 """The pauses before a request is repeated to a unit that is busy."""
 ADDRESSES: Final = 0x10000
-_READS: Final[Mapping[Table, Callable[..., ModbusPDU]]] = {
-    Table.COIL: ReadCoilsRequest,
-    Table.DISCRETE: ReadDiscreteInputsRequest,
-    Table.HOLDING: ReadHoldingRegistersRequest,
-    Table.INPUT: ReadInputRegistersRequest,
+_READS: Final[Mapping[Table, Callable[..., ModbusPdu]]] = {
+    Table.COIL: PDUreadCoils,
+    Table.DISCRETE: PDUreadDiscreteInputs,
+    Table.HOLDING: PDUreadHoldingRegisters,
+    Table.INPUT: PDUreadInputRegisters,
 }
 NEVER: Final = 1 << 30
 """A timeout count so high that the library never closes a connection by itself."""
@@ -193,6 +192,8 @@ class Master:
         if self._line.framing == "rtu":
             self._framer = client.ctx.framer = ReplyFramer()
             self._knows_adapter = False
+        else:
+            client.ctx.framer = TcpReplyFramer(is_request=False, get_mcb=None)
         self._is_lost = False
         try:
             await connect_client(client, self._line)
@@ -253,7 +254,7 @@ class Master:
         self, unit: int, address: int, keep: int, set: int, *, needs_multiple: bool, is_pulse: bool
     ) -> None:
         mask = ~keep & ALL_BITS
-        request = MaskWriteRegisterRequest(address=address, and_mask=keep, or_mask=set & mask, dev_id=unit)
+        request = PDUmaskWriteRegister(is_request=True, dev_id=unit, address=address, and_mask=keep, or_mask=set & mask)
         began = anyio.current_time()
         for pause_s in read_pauses():
             async with self._lock:
@@ -276,7 +277,7 @@ class Master:
                 return cast("list[int]", completed)
             await anyio.sleep(next(pauses))
 
-    async def ask(self, request: ModbusPDU) -> ModbusPDU:
+    async def ask(self, request: ModbusPdu) -> ModbusPdu:
         """Send any other request and return its reply."""
         async with self._lock:
             return await self._ask(request)
@@ -288,7 +289,7 @@ class Master:
             for place, word in enumerate(values, address):
                 self._pending[unit].note_write(place, ALL_BITS, word, anyio.current_time())
 
-    async def _try_mask_write(self, request: MaskWriteRegisterRequest) -> bool:
+    async def _try_mask_write(self, request: PDUmaskWriteRegister) -> bool:
         """Send a mask write. Return False if the unit lacks that function."""
         known = request.dev_id, request.function_code
         if known in self._unsupported or known in self._ignored:
@@ -305,7 +306,7 @@ class Master:
             return False
         return True
 
-    async def _try_write_back(self, request: MaskWriteRegisterRequest, began: float, *, needs_multiple: bool) -> bool:
+    async def _try_write_back(self, request: PDUmaskWriteRegister, began: float, *, needs_multiple: bool) -> bool:
         """Imitate a mask write by a read and a write. Return False if an earlier write has to show first."""
         unit = request.dev_id
         try:
@@ -364,7 +365,7 @@ class Master:
     async def _read_once(self, unit: int, table: Table, addresses: range) -> list[int]:
         count = len(addresses)
         expected = shape(table, count)
-        request = _READS[table](address=addresses.start, count=count, dev_id=unit)
+        request = _READS[table](is_request=True, dev_id=unit, address=addresses.start, count=count)
         try:
             answer = await self._ask(request)
             found = [int(bit) for bit in answer.bits] if table.has_bits else list(answer.registers)
@@ -381,7 +382,7 @@ class Master:
             self._pending[unit].note_reading(addresses.start, found, anyio.current_time())
         return found[:count]
 
-    async def _ask_either(self, requests: Sequence[ModbusPDU]) -> None:
+    async def _ask_either(self, requests: Sequence[ModbusPdu]) -> None:
         """Send the first of these requests that the unit supports.
 
         After no answer the next call prefers another function. This one gives up, as the unit may have obeyed.
@@ -409,7 +410,7 @@ class Master:
         """True if the connection has broken."""
         return self._is_lost
 
-    async def _ask(self, request: ModbusPDU) -> ModbusPDU:
+    async def _ask(self, request: ModbusPdu) -> ModbusPdu:
         """Send a request, and repeat it if the unit is busy. A busy unit has not acted, so a write is repeated too."""
         if self._framer is not None and not self._knows_adapter and request.function_code in COPIED_FUNCTIONS:
             table = TABLE_OF_FUNCTION.get(request.function_code, Table.HOLDING)
@@ -424,8 +425,8 @@ class Master:
             await anyio.sleep(pause_s)
         return await self._ask_once(request)
 
-    async def _ask_once(self, request: ModbusPDU) -> ModbusPDU:
-        answer: ModbusPDU | None = None
+    async def _ask_once(self, request: ModbusPdu) -> ModbusPdu:
+        answer: ModbusPdu | None = None
         if self._line.connect_delay_s:
             await anyio.sleep_until(self._connected_at + self._line.connect_delay_s)
         if self._line.silence_s:
@@ -444,7 +445,7 @@ class Master:
             self._missed[request.dev_id] += 1
             await self._drain()
             raise NoAnswer(_name(request))
-        refusal = Refused(_name(request), answer.exception_code) if isinstance(answer, ExceptionResponse) else None
+        refusal = Refused(_name(request), answer.exception_code) if isinstance(answer, PDUexception) else None
         if refusal is not None and refusal.is_from_gateway:
             self._missed[request.dev_id] += 1
         elif self._missed.pop(request.dev_id, 0) > 1:
@@ -465,19 +466,19 @@ class Master:
                 await anyio.sleep_until(self._heard_at + QUIET_S)
 
 
-def _writes(unit: int, table: Table, address: int, values: Sequence[int]) -> list[ModbusPDU]:
+def _writes(unit: int, table: Table, address: int, values: Sequence[int]) -> list[ModbusPdu]:
     """Return the requests that would each write these values. The one for several values comes last."""
     if table is Table.COIL:
         bits = [bool(value) for value in values]
-        one: ModbusPDU = WriteSingleCoilRequest(address=address, bits=bits, dev_id=unit)
-        many: ModbusPDU = WriteMultipleCoilsRequest(address=address, bits=bits, dev_id=unit)
+        one: ModbusPdu = PDUwriteSingleCoil(is_request=True, dev_id=unit, address=address, bits=bits)
+        many: ModbusPdu = PDUwriteMultipleCoils(is_request=True, dev_id=unit, address=address, bits=bits)
     else:
-        one = WriteSingleRegisterRequest(address=address, registers=list(values), dev_id=unit)
-        many = WriteMultipleRegistersRequest(address=address, registers=list(values), dev_id=unit)
+        one = PDUwriteSingleRegister(is_request=True, dev_id=unit, address=address, registers=values)
+        many = PDUwriteMultipleRegisters(is_request=True, dev_id=unit, address=address, registers=values)
     return [one, many] if len(values) == 1 else [many]
 
 
-def _name(request: ModbusPDU) -> str:
+def _name(request: ModbusPdu) -> str:
     """Describe a request for messages."""
     table = TABLE_OF_FUNCTION.get(request.function_code)
     return f"unit {request.dev_id}" if table is None else f"{table.value} {request.address} of unit {request.dev_id}"

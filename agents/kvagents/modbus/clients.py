@@ -10,9 +10,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from pymodbus import FramerType
-from pymodbus.client import AsyncModbusSerialClient, AsyncModbusTcpClient
+from pymodbus.client import AsyncModbusSerialClient, AsyncModbusTcpClient, AsyncModbusTlsClient
 from pymodbus.client.base import ModbusBaseClient
-from pymodbus.transport import CommParams, CommType
 
 from kvagents.framework import Failed, Lost, TurnedAway
 from kvagents.framework.toolbox.tcp import resolve_host
@@ -59,25 +58,10 @@ def make_client(
             line.serial, baudrate=line.baud, parity=line.parity, stopbits=line.stop_bits, **common
         )
     if line.framing == "tls":
-        return _TlsClient(line, tls or ssl.create_default_context(), common)
+        context = tls or ssl.create_default_context()
+        return AsyncModbusTlsClient(line.host or "", port=line.tcp_port, sslctx=context, **common)
     framer = FramerType.RTU if line.framing == "rtu" else FramerType.SOCKET
     return AsyncModbusTcpClient(line.host or "", port=line.tcp_port, framer=framer, **common)
-
-
-class _TlsClient(AsyncModbusTcpClient):
-    """A TLS client with TCP framing. The library's own TLS client mistakes each received chunk for a whole frame."""
-
-    def __init__(self, line: Line, tls: ssl.SSLContext, common: dict[str, Any]) -> None:
-        self.comm_params = CommParams(
-            comm_type=CommType.TLS,
-            host=line.host or "",
-            port=line.tcp_port,
-            sslctx=tls,
-            comm_name="comm",
-            reconnect_delay=0,
-            timeout_connect=line.timeout_s,
-        )
-        super().__init__(line.host or "", port=line.tcp_port, **common)
 
 
 def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:

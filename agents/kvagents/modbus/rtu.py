@@ -11,21 +11,24 @@ from __future__ import annotations
 
 from typing import Final
 
-from pymodbus.framer import FramerRTU
-from pymodbus.pdu import DecodePDU
+from pymodbus.framer.base import FramerRTU
+from pymodbus.pdu import DefinePDU
+
+from kvagents.modbus.framers import MasterFramer
 
 COPIED_FUNCTIONS: Final = frozenset({5, 6, 8, 22})
 """The functions whose reply can be a copy of the request."""
 MAX_RECEIVED: Final = 1024
 """Room for the longest echo, the longest reply, and noise."""
 SHORTEST_FRAME: Final = 4
+CRC_SIZE: Final = 2
 
 
-class ReplyFramer(FramerRTU):
+class ReplyFramer(MasterFramer, FramerRTU):
     """A master's RTU framer. The library's own takes a stray byte for the start of a frame, and an echo for a reply."""
 
     def __init__(self) -> None:
-        super().__init__(DecodePDU(is_server=False))
+        super().__init__(is_request=False, get_mcb=None)
         self.echoes = False
         """True if the adapter has been seen to echo."""
         self._request = b""
@@ -38,23 +41,22 @@ class ReplyFramer(FramerRTU):
         """True if the last request has brought nothing but the adapter's own bytes."""
         return not self._received.strip(b"\0")
 
-    def encode(self, payload: bytes, device_id: int, _tid: int) -> bytes:
+    def intern_encode(self, payload: bytes, _tid: int) -> bytes:
         """Frame a request, and begin to look for its reply."""
-        self._request = super().encode(payload, device_id, _tid)
+        self._request = super().intern_encode(payload, _tid)
         self._received = b""
         self._has_echo = False
         self._is_answered = False
         return self._request
 
-    def decode(self, data: bytes) -> tuple[int, int, int, bytes]:
-        """Consume all data. Return its length, and the unit and the content of the reply once that is complete."""
+    def intern_decode(self, data: bytes) -> tuple[int, int, int, bytes]:
+        """Consume all data. Return its length, and the unit and the reply without its CRC once that is complete."""
         if not self._is_answered:
             self._received = (self._received + data)[-MAX_RECEIVED:]
             self._remove_echo()
             if (reply := self._find_reply()) is not None:
                 self._is_answered = True
-                unit, content = reply
-                return len(data), unit, 0, content
+                return len(data), reply[0], 0, reply
         return len(data), 0, 0, self.EMPTY
 
     @property
@@ -70,7 +72,7 @@ class ReplyFramer(FramerRTU):
             self.echoes = True
             self._received = rest
 
-    def _find_reply(self) -> tuple[int, bytes] | None:
+    def _find_reply(self) -> bytes | None:
         unit, function = self._request[:2]
         for start in range(len(self._received) - SHORTEST_FRAME + 1):
             candidate = self._received[start:]
@@ -79,11 +81,14 @@ class ReplyFramer(FramerRTU):
                 continue
             if self.echoes and not self._has_echo and self._request.startswith(candidate):
                 return None  # the echo is still arriving
-            used, sender, _, content = super().decode(candidate)
-            if not used:
+            kind = DefinePDU.lookupPduClass(candidate)
+            if kind is None:
+                continue
+            size = kind.calculatePduSize(False, candidate)
+            if not size or len(candidate) < size + CRC_SIZE:
                 return None  # what follows is the data of this frame, not another frame
-            if content:
+            if self.check_CRC(candidate[:size], int.from_bytes(candidate[size : size + CRC_SIZE])):
                 if not self._has_echo and not self._is_copied and start < SHORTEST_FRAME:
                     self.echoes = False
-                return sender, content
+                return candidate[:size]
         return None

@@ -7,17 +7,19 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import anyio
-from pymodbus.constants import ExcCodes
+from pymodbus import DataType, ExcCodes, ModbusControlBlock, SimData, SimDevice
 
 from kvagents.framework import Failed
+from kvagents.modbus.framers import TcpRequestFramer
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
 from kvnode.data.system.listeners import stop_accepting
 
 if TYPE_CHECKING:
     from pymodbus.server import ModbusBaseServer
 
-_ECHOES: Final = (5, 6)
-"""Functions whose answer repeats what was written."""
+_READ_BACK: Final = (5, 6, 15)
+"""The writes after which the library reads the values for its answer. The unit may not be able to show them."""
+_UNLIMITED: Final = 0
 
 
 class NoSuchAddress(Exception):
@@ -42,6 +44,7 @@ class Port:
     def __init__(self) -> None:
         self._units: Final[dict[int, Unit]] = {}
         self._written: Final[dict[tuple[int, int, int], Sequence[int]]] = {}
+        self._diagnostics: Final = ModbusControlBlock()
 
     @contextmanager
     def serving(self, number: int, unit: Unit) -> Iterator[None]:
@@ -85,9 +88,13 @@ class Port:
             return ExcCodes.ILLEGAL_ADDRESS
         except Failed:
             return ExcCodes.ILLEGAL_VALUE
-        if func_code in _ECHOES:
+        if func_code in _READ_BACK:
             self._written[device_id, func_code, address] = values
         return None
+
+    def getMCB(self, device_id: int) -> ModbusControlBlock:
+        """Return the counters and the empty identification that all units share."""
+        return self._diagnostics
 
     def device_ids(self) -> list[int]:
         """Return the ids of the served units."""
@@ -98,11 +105,13 @@ class Port:
 async def listening(host: str, port: int) -> AsyncGenerator[Port]:
     """Serve units on this port. Raises :class:`Failed` if it is unavailable."""
     from pymodbus.server import ModbusTcpServer  # it imports a web server, which a master has no use for
-    from pymodbus.simulator import DataType, SimData, SimDevice
 
     unused = SimDevice(0, simdata=[SimData(0, values=[0], datatype=DataType.REGISTERS)])
     server, units = ModbusTcpServer(unused, address=(host, port)), Port()
     server.context = units  # type: ignore[assignment]  # Port has every method that requests use
+    server.framer = TcpRequestFramer
+    # With a limit, the connections that masters leave behind when they lose power would lock out all new ones.
+    server.comm_params.max_connections = _UNLIMITED
     try:
         try:
             await server.serve_forever(background=True)
@@ -118,4 +127,4 @@ async def shut_down(server: ModbusBaseServer) -> None:
     with anyio.CancelScope(shield=True):
         if server.transport is not None:
             await stop_accepting(server.transport)
-        await server.shutdown()  # type: ignore[no-untyped-call]  # untyped in pymodbus
+        await server.shutdown()

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from pymodbus.constants import ExcCodes
+from pymodbus import ExcCodes, ModbusControlBlock
 from pymodbus.exceptions import NoSuchIdException
 from pymodbus.server import ModbusSerialServer, ModbusTcpServer
 from pymodbus.simulator import DataType, SimData, SimDevice
@@ -83,7 +83,8 @@ class Unit:
     def simulated(self) -> SimDevice:
         bits = [SimData(0, count=SIZE, values=False, datatype=DataType.BITS)]
         words = [SimData(0, count=SIZE, values=0, datatype=DataType.REGISTERS)]
-        return SimDevice(self.number, simdata=(bits, bits, words, words), action=self.act)
+        nameless = ModbusControlBlock()
+        return SimDevice(self.number, simdata=(bits, bits, words, words), action=self.act, mcb=nameless)
 
 
 class Server:

@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from pymodbus.framer import FramerRTU
-from pymodbus.pdu import DecodePDU
+from pymodbus.framer.base import FramerRTU
 
 from kvagents.modbus.rtu import ReplyFramer
 from tests.agents.modbus.counterparts import Unit, on_line
@@ -31,14 +30,14 @@ WRITE_MANY, WROTE_MANY = bytes.fromhex("10 0007 0001 02 0005"), bytes.fromhex("1
     is_alive=st.booleans(),
 )
 def test_only_the_units_reply_is_taken(unit: int, echoes: bool, turn: bytes, piece: int, is_alive: bool):
-    framer, device = ReplyFramer(), FramerRTU(DecodePDU(is_server=True))
+    framer, device = ReplyFramer(), FramerRTU(is_request=True, get_mcb=None)
     for request, reply in ((READ, READING), (WRITE, WRITE), (WRITE, b"\x86\x02"), (WRITE_MANY, WROTE_MANY)):
-        sent = framer.encode(request, unit, 0)
+        sent = framer.intern_encode(bytes([unit]) + request, 0)
         data = turn + (sent if echoes else b"") + turn
         if is_alive:
-            data += device.encode(reply, unit, 0) + turn
-        frames = [framer.decode(data[start : start + piece]) for start in range(0, len(data), piece)]
-        assert [content for *_, content in frames if content] == ([reply] if is_alive else [])
+            data += device.intern_encode(bytes([unit]) + reply, 0) + turn
+        frames = [framer.intern_decode(data[start : start + piece]) for start in range(0, len(data), piece)]
+        assert [frame[1:] for *_, frame in frames if frame] == ([reply] if is_alive else [])
 
 
 @pytest.mark.integration

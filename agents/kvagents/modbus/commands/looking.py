@@ -97,12 +97,12 @@ async def identify(console: Console, address: str, **given: Any) -> None:
 
 async def _about(master: Master, unit: int) -> dict[str, str]:
     """Query the standard device identification, which few devices support."""
-    from pymodbus.pdu.mei_message import ReadDeviceInformationRequest
+    from pymodbus.pdu.diag_message import PDUreadDeviceInformation
 
     from kvagents.modbus.bus import NoAnswer, Refused
 
     try:
-        answer: Any = await master.ask(ReadDeviceInformationRequest(read_code=1, dev_id=unit))
+        answer: Any = await master.ask(PDUreadDeviceInformation(is_request=True, dev_id=unit, read_code=1))
     except (NoAnswer, Refused):
         return {}
     found = {OBJECTS.get(key, str(key)): value for key, value in answer.information.items()}
