@@ -35,7 +35,7 @@ NOT_FROM_DEBIAN = {"node", "nodejs", "npm", "npx", "tsc", "micropython", "docker
 PROBES = {
     "docker-compose": ["--file", str(ROOT / "docker-compose.yml"), "config", "--quiet"],  # Debian 12's is too old
     "unshare": ["--net", "true"],  # takes root, and some containers forbid it
-    "node": ["-e", "process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)"],
+    "node": ["-e", "process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)"],
     "micropython": ["-c", "import sys; sys.exit(int(sys.implementation.version < (1, 25)))"],
 }
 """Arguments with which a program succeeds only if it is usable."""
