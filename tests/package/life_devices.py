@@ -23,7 +23,7 @@ PLUGS = ("heater", "valve")
 
 
 def log_pump(folder: Path, address: str) -> None:
-    client = ModbusTcpClient(address)
+    client = ModbusTcpClient(address, timeout=1, retries=0)  # it waits out each retry on a broken connection
     was_on = False
     while True:
         with suppress(ModbusException), (folder / "commands").open("a") as log:
