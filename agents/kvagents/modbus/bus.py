@@ -470,12 +470,12 @@ def _writes(unit: int, table: Table, address: int, values: Sequence[int]) -> lis
     """Return the requests that would each write these values. The one for several values comes last."""
     if table is Table.COIL:
         bits = [bool(value) for value in values]
-        one: ModbusPdu = PDUwriteSingleCoil(is_request=True, dev_id=unit, address=address, bits=bits)
-        many: ModbusPdu = PDUwriteMultipleCoils(is_request=True, dev_id=unit, address=address, bits=bits)
+        single: ModbusPdu = PDUwriteSingleCoil(is_request=True, dev_id=unit, address=address, bits=bits)
+        multiple: ModbusPdu = PDUwriteMultipleCoils(is_request=True, dev_id=unit, address=address, bits=bits)
     else:
-        one = PDUwriteSingleRegister(is_request=True, dev_id=unit, address=address, registers=values)
-        many = PDUwriteMultipleRegisters(is_request=True, dev_id=unit, address=address, registers=values)
-    return [one, many] if len(values) == 1 else [many]
+        single = PDUwriteSingleRegister(is_request=True, dev_id=unit, address=address, registers=values)
+        multiple = PDUwriteMultipleRegisters(is_request=True, dev_id=unit, address=address, registers=values)
+    return [single, multiple] if len(values) == 1 else [multiple]
 
 
 def _name(request: ModbusPdu) -> str:
