@@ -82,7 +82,7 @@ export function withoutCurrency(typed, currency) {
     return "";
   };
   const text = typed.replace(/\/\s*kwh/gi, "").replace(/[€$£¢]|\p{L}+/gu, unit);
-  return { text: text.trim().replace(/(?<=\d)[.,][-–]$/, ""), isCents };
+  return { text: text.trim().replace(/(\d)[.,][-–]$/, "$1"), isCents };
 }
 
 /** @param {number} cents */
