@@ -31,9 +31,9 @@ from kvagents.framework.driving.command_errors import STOPPED
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.part.presence import Reach
-from kvagents.framework.driving.parts import PartState, Phase
-from kvagents.framework.driving.target import Cause
-from kvagents.framework.driving.verdicts import DONE, UNANSWERED
+from kvagents.framework.driving.parts import Delivery, PartState, Phase
+from kvagents.framework.driving.target import PROTECTIVE, Cause
+from kvagents.framework.driving.verdicts import DONE, UNANSWERED, wait_s
 from kvagents.framework.planning.profiles import TILT
 from kvnode.model.causes import UNKNOWN
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome
@@ -174,10 +174,20 @@ def _confirm(device: DeviceState, part: PartState) -> None:
     if delivery is None:
         _confirm_late(device, part)
         return
+    if _answers_overtaken_write(part, delivery):
+        delivery.await_report(device.now + wait_s(part, delivery))
     delivery.note_report()
     if delivery.attempts and delivery.phase is not Phase.WRITING and part.has(delivery.value):
         write_results.take_effect(device, part, delivery)
         device.sender.finish(part, delivery, DONE)
+
+
+def _answers_overtaken_write(part: PartState, delivery: Delivery) -> bool:
+    """Return True if the device has only now got to the write before ours. Safety does not wait for that."""
+    is_first_report = delivery.phase is Phase.AWAITED and delivery.attempts == 1 and not delivery.has_reported
+    if not is_first_report or delivery.cause in PROTECTIVE or part.traits.profile.has_motor:
+        return False
+    return part.traits.profile.is_close(delivery.overtakes, part.reports.value)
 
 
 def _confirm_late(device: DeviceState, part: PartState) -> None:

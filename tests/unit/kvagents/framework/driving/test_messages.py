@@ -273,3 +273,16 @@ def test_a_command_that_has_expired_stays_so_whatever_the_clock_of_the_next_run_
     assert (bench.outcome(), bench.sent) == ("expired", [])
     bench.command(on=True)
     assert bench.outcome() == "done"
+
+
+def test_the_answer_to_an_overtaken_write_is_no_refusal_of_the_next():
+    """A valve that polls every two seconds takes one write each time."""
+    bench = relay()
+    bench.to_lose = 2
+    bench.wish(on=False)
+    bench.command(on=True)
+    bench.at_the_wall(on=False)
+    bench.run(1.5)
+    assert (bench.outcome(), bench.errors) == ("sent", {})
+    bench.at_the_wall(on=True)
+    assert (result(bench), bench.errors, bench.written) == ("done", {}, [False, True])
