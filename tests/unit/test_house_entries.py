@@ -46,6 +46,7 @@ from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 from kvnode.data.lateness import delay_of, expiry_of, may_act
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.about import About
 from kvnode.model.applied import hashes_in
 from kvnode.model.causes import Attribution, Reason, explain
 from kvnode.model.device_model import find_devices
@@ -605,3 +606,11 @@ def test_the_logins_that_may_use_values() -> None:
     assert [one.withholds_values(user) for user in ("hass", "lamp", "")] == [False, True, True]
     assert none.withholds_values("hass")
     assert [one.value(), none.value()] == values
+
+
+def test_the_choices_made_on_the_page() -> None:
+    about, locale, status = values_in("page-choices.jsonl").values()
+    assert About.from_value(about).hidden
+    row = Locale.from_value(locale).row()
+    assert (row["tag"], row["fahrenheit"], row["twelve_hours"]) == ("en-US", False, False)
+    assert AgentStatus.from_value(status).entry["disabled"]
