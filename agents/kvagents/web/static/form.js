@@ -54,20 +54,37 @@ function input(id, key, property, state, inherited, described, give) {
   const types = typesOf(property);
   const choices = property.enum ?? (types.length === 1 && types[0] === "boolean" ? [true, false] : null);
   if (choices) {
-    return html`<select id=${id} aria-describedby=${described} @change=${(/** @type {any} */ event) => give(event.target.value === "" ? undefined : JSON.parse(event.target.value))}>
-      <option value="" ?selected=${value === undefined}>${inherited === undefined ? t("not set") : t("{value} (inherited)", { value: inherited })}</option>
+    return html`<select
+      id=${id}
+      aria-describedby=${described}
+      @change=${(/** @type {any} */ event) => give(event.target.value === "" ? undefined : JSON.parse(event.target.value))}
+    >
+      <option value="" ?selected=${value === undefined}>
+        ${inherited === undefined ? t("not set") : t("{value} (inherited)", { value: inherited })}
+      </option>
       ${choices.map((one) => html`<option value=${JSON.stringify(one)} ?selected=${value === one}>${one}</option>`)}
     </select>`;
   }
-  const placeholder = inherited === undefined ? (property["x-expected"] ?? "") : property["x-secret"] ? t("inherited") : text(inherited);
+  const placeholder =
+    inherited === undefined ? (property["x-expected"] ?? "") : property["x-secret"] ? t("inherited") : text(inherited);
   const shown = state.texts[key] ?? (value === undefined ? "" : text(value));
   const isNumber = types.length > 0 && types.every((type) => type === "number" || type === "integer");
   const take = (/** @type {any} */ event) => {
     state.texts[key] = event.target.value;
     give(state.values[key]);
   };
-  return html`<input id=${id} aria-describedby=${described} aria-invalid=${key in state.wrong} .value=${shown} placeholder=${placeholder}
-    type=${property["x-secret"] ? "password" : "text"} inputmode=${ifDefined(isNumber ? keypadFor(property.minimum ?? property.exclusiveMinimum) : undefined)} autocomplete="off" spellcheck="false" @input=${take} />`;
+  return html`<input
+    id=${id}
+    aria-describedby=${described}
+    aria-invalid=${key in state.wrong}
+    .value=${shown}
+    placeholder=${placeholder}
+    type=${property["x-secret"] ? "password" : "text"}
+    inputmode=${ifDefined(isNumber ? keypadFor(property.minimum ?? property.exclusiveMinimum) : undefined)}
+    autocomplete="off"
+    spellcheck="false"
+    @input=${take}
+  />`;
 }
 
 /** @param {any} value */

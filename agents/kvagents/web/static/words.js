@@ -17,7 +17,9 @@ export function followHousehold(present) {
 }
 
 /** How to format a time of day. Without a household's locale it has 24 hours, as in rules. @type {Intl.DateTimeFormatOptions} */
-export const TIME_OF_DAY = household?.twelve_hours ? { hour: "numeric", minute: "2-digit", hourCycle: "h12" } : { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
+export const TIME_OF_DAY = household?.twelve_hours
+  ? { hour: "numeric", minute: "2-digit", hourCycle: "h12" }
+  : { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
 
 const preferred = (household?.tag ? [household.tag] : navigator.languages).flatMap((tag) => {
   try {
@@ -43,7 +45,8 @@ export function t(english, gaps) {
 /** @param {string} text */
 const ownLength = (text) => text.replace(/\{\w+\}/g, "").length;
 /** @param {string} text */
-const patternOf = (text) => new RegExp(`^${text.replace(/[.*+?^$()|[\]\\]/g, "\\$&").replace(/\{(\w+)\}/g, "(?<$1>.+?)")}$`);
+const patternOf = (text) =>
+  new RegExp(`^${text.replace(/[.*+?^$()|[\]\\]/g, "\\$&").replace(/\{(\w+)\}/g, "(?<$1>.+?)")}$`);
 
 /** The reasons with the most words of their own come first. @type {{form: string, pattern: RegExp}[] | undefined} */
 let reasons;
@@ -63,13 +66,25 @@ export function reworded(text, fill) {
   for (const { form, pattern } of knownReasons()) {
     const found = pattern.exec(text);
     const gaps = found?.groups ?? {};
-    const spansClauses = Object.entries(gaps).some(([name, gap]) => !["reason", "value"].includes(name) && gap.includes(": "));
+    const spansClauses = Object.entries(gaps).some(
+      ([name, gap]) => !["reason", "value"].includes(name) && gap.includes(": "),
+    );
     if (!found || spansClauses) continue;
     const inner = gaps.reason ? reworded(gaps.reason, fill) : { text: "", isKnown: true };
-    return { ...inner, text: form.replace(/\{(\w+)\}/g, (_, name) => (name === "reason" ? inner.text : fill(name, gaps[name]))) };
+    return {
+      ...inner,
+      text: form.replace(/\{(\w+)\}/g, (_, name) => (name === "reason" ? inner.text : fill(name, gaps[name]))),
+    };
   }
-  const clauses = /^(.*?): (.+)$/s.exec(text)?.slice(1).map((clause) => reworded(clause, fill));
-  if (clauses) return { text: clauses.map((clause) => clause.text).join(": "), isKnown: clauses.every((clause) => clause.isKnown) };
+  const clauses = /^(.*?): (.+)$/s
+    .exec(text)
+    ?.slice(1)
+    .map((clause) => reworded(clause, fill));
+  if (clauses)
+    return {
+      text: clauses.map((clause) => clause.text).join(": "),
+      isKnown: clauses.every((clause) => clause.isKnown),
+    };
   if (Object.hasOwn(GERMAN, text)) return { text: t(text), isKnown: true };
   return { text: fill("", text), isKnown: /^(\S+\.\S+)?$/.test(text) }; // a path is the same in any language
 }
