@@ -127,7 +127,9 @@ class Hotel:
     async def cost(self, work: Callable[[], Awaitable[None]]) -> dict[str, float]:
         """Return the CPU seconds of each process, from one rest to the next."""
         await self._until_rest()
-        before, ended, called = usage([self._pid]), reaped_cpu_s([self._pid]), _children_cpu_s()
+        before = usage([self._pid])
+        ended = reaped_cpu_s([self._pid])
+        called = _children_cpu_s()
         await work()
         await self._until_rest()
         others = {"ended": reaped_cpu_s([self._pid]) - ended, "caller": _children_cpu_s() - called}

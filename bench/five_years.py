@@ -119,5 +119,7 @@ def _copy(store: Store, source: Series, copy: Series) -> None:
         store.db.execute("INSERT INTO pages SELECT ?, page, data FROM pages WHERE series = ?", (copy.id, source.id))
         ends = "INSERT INTO page_ends SELECT ?, page, until FROM page_ends WHERE series = ?"
         store.db.execute(ends, (copy.id, source.id))
-        copy.last, copy.value, copy.floor = source.last, source.value, source.floor
+        copy.last = source.last
+        copy.value = source.value
+        copy.floor = source.floor
         store.save(copy)

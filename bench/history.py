@@ -106,7 +106,8 @@ def servers(folder: FilePath, store: FilePath) -> Iterator[tuple[WebProcess, lis
         run = ["agent", "run", "series", "house", "--node", node.address, "--data", str(store), "--log-level", "error"]
         with subprocess.Popen([sys.executable, "-m", "kvnode", *run], env=environment({"TZ": ZONE})) as agent:
             try:
-                pids, used_ms = [node.pid, web.process.pid, agent.pid], 0.0
+                pids = [node.pid, web.process.pid, agent.pid]
+                used_ms = 0.0
                 while cpu_ms(pids) - used_ms > IDLE_MS or not at_node(node, lambda kv: Past(kv).agents()):
                     used_ms = cpu_ms(pids)
                     time.sleep(0.5)

@@ -86,7 +86,8 @@ def insert(
     quarters: metering.ByHour | None = None,
 ) -> tuple[int, int]:
     """Import points and hours into a named series; returns how many of each are new."""
-    series, quarters = store.series[path], quarters or {}
+    series = store.series[path]
+    quarters = quarters or {}
     if (convert := conversion(unit, series.about.unit)) is not None:
         track, hours = converted_track(track, convert), [converted_hour(hour, convert) for hour in hours]
         quarters = {start: [converted_quarter(one, convert) for one in four] for start, four in quarters.items()}

@@ -42,7 +42,8 @@ def is_metered(store: Store, series: Series) -> bool:
 def flows(store: Store, series: Series, page: int, now: int) -> Flows | None:
     """Return a page with all that is recorded by now, or None if nothing is known there."""
     store.outdate_by_log(series, now)
-    start, end = page * PAGE, (page + 1) * PAGE
+    start = page * PAGE
+    end = (page + 1) * PAGE
     content = store.pages.read(series.id, page)
     if not content.until == end <= now:
         if now <= start or (end <= (store.first(series) or NEVER) and content.until == start):
@@ -112,7 +113,8 @@ def _quarters_of(hours: Iterable[int]) -> list[int]:
 
 def _outdated(store: Store, series: Series, start: int, end: int) -> list[int]:
     """Return the pages of a period that have records, and are not saved up to its end."""
-    saved, pages = store.pages.saved(series.id), []
+    saved = store.pages.saved(series.id)
+    pages = []
     time = store.hourly.first(series.id, start - start % PAGE)
     while time is not None and time < end:
         page = time // PAGE
@@ -130,7 +132,8 @@ def _save(store: Store, series: Series, page: int, content: Page) -> None:
 
 def _computed(store: Store, series: Series, page: int, old: Page, now: int) -> Page:
     """Compute the outdated part of a page."""
-    origin, about = page * PAGE, series.about
+    origin = page * PAGE
+    about = series.about
     start = max(edges_of(min(old.until, now), 0, "hour")[0], origin)
     until = min(now - now % QUARTER, origin + PAGE)
     end = min(until + QUARTER, origin + PAGE)

@@ -328,7 +328,8 @@ class Store:
 
     def hours(self, path: Path, start: int, end: int, now: int) -> list[Span]:
         """Return statistics for the local hours that overlap the period. The current hour ends at `now`."""
-        series, edges = self.series[path], edges_of(start, end, "hour")
+        series = self.series[path]
+        edges = edges_of(start, end, "hour")
         revised = self._revised(series, edges[0], edges[-1], now)
         edges[-1] = max(min(edges[-1], now), edges[-2])
         return [revised.get(hour.start, hour) for hour in self.hourly.read(series.id, edges)]
@@ -336,7 +337,8 @@ class Store:
     def spans(self, path: Path, edges: Sequence[int], now: int) -> list[Span]:
         """Return statistics between `edges`. An hour belongs to the interval in which it begins."""
         series = self.series[path]
-        since, until = max(edges[0], self.first(series) or 0), min(edges[-1], now)
+        since = max(edges[0], self.first(series) or 0)
+        until = min(edges[-1], now)
         if since >= until:
             return gathered([], edges)
         first = edges_of(since, since, "hour")[0]

@@ -162,7 +162,8 @@ class Hours:
         for start, end in pairwise(edges):
             keys = _keys(series, start, end)
             count, low, high, weighted, covered, gain, last = self._db.execute(_SUMMARY, keys).fetchone()
-            values, weights = [weighted / covered] if covered else [], [covered] if covered else []
+            values = [weighted / covered] if covered else []
+            weights = [covered] if covered else []
             if kind == "wind_direction" and covered:
                 query = "SELECT mean, covered FROM hours WHERE id >= ? AND id < ? AND covered"
                 values, weights = map(list, zip(*self._db.execute(query, keys), strict=True))
@@ -172,7 +173,8 @@ class Hours:
                 values += repeated
                 weights += repeated.values()
                 extremes = [*repeated, *([] if low is None else [low, high])]
-                low, high = min(extremes, default=None), max(extremes, default=None)
+                low = min(extremes, default=None)
+                high = max(extremes, default=None)
             held = last if count else held
             mean = weighted_mean(kind, values, weights) if weights and low != high else high
             yield Span(start, end, low, mean, high, held, gain, int(sum(weights)))
@@ -186,7 +188,8 @@ class Hours:
         for at, last in (*rows, ((end - start) // HOUR, None)):
             if at > following:
                 lengths[held] = lengths.get(held, 0) + (at - following) * HOUR
-            following, held = at + 1, last
+            following = at + 1
+            held = last
         return lengths
 
     def _before(self, series: int, time: int) -> tuple[float | None, bool]:

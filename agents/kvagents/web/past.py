@@ -66,7 +66,8 @@ async def series(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET series/PATH``: the points for a plot."""
     from kvagents.framework.past import MOST, Past
 
-    most, path = number_of(request, "most", POINTS, MOST) or POINTS, place_of(request)
+    most = number_of(request, "most", POINTS, MOST) or POINTS
+    path = place_of(request)
     period = await _period_or_times(request, visitor)
     end = max(period.start, min(period.end, SYSTEM.now()))
     await _check_readable(visitor, path)
@@ -80,7 +81,8 @@ async def totals(request: web.Request, visitor: Visitor) -> web.Response:
     from kvagents.framework.past import By, Past
     from kvagents.framework.past.periods import name_of
 
-    path, period = place_of(request), await _period_or_times(request, visitor)
+    path = place_of(request)
+    period = await _period_or_times(request, visitor)
     is_named = "period" in request.query
     by: Any = request.query.get("by", period.by if is_named else "day")
     if by not in get_args(By):

@@ -64,7 +64,8 @@ def metrics_of_readings(
     qualities: dict[Labels, float] = {}
     times: dict[Labels, float] = {}
     for path, written in values.items():
-        point, verdict = points.point(path), points.judge(path, written, now)
+        point = points.point(path)
+        verdict = points.judge(path, written, now)
         labels = _labels(point, devices)
         qualities[(*labels, ("quality", str(verdict.quality)))] = 1
         if written is None:
@@ -104,5 +105,6 @@ def _of_kind(kind: Kind | None, samples: Mapping[Labels, float]) -> Metric:
     if kind is None:
         return gauge(PREFIX, "Readings of no kind.", samples)
     words = dict.fromkeys([PREFIX, kind.name, *([_UNIT_WORDS[kind.unit]] if kind.unit else [])])
-    name, help = "_".join(words), f"Readings of the kind {kind.name}."
+    name = "_".join(words)
+    help = f"Readings of the kind {kind.name}."
     return counter(f"{name}_total", help, samples) if kind.record == COUNTER else gauge(name, help, samples)

@@ -149,7 +149,8 @@ class Loader:
                 del items[path]
             else:
                 is_restored = is_saved and self._importer is None
-                item, raw = items[path], is_restored or path in self._fillers
+                item = items[path]
+                raw = is_restored or path in self._fillers
                 planned[path] = Put(path, item.value, expiry=item.expiry, ttl_ms=item.ttl_ms, raw=raw)
         self._fillers.clear()
         planned |= await self._counters.writes(self._link, items)

@@ -70,7 +70,9 @@ class Flows(NamedTuple):
     def from_bytes(cls, data: bytes) -> Self:
         """Read the output of :meth:`to_bytes`, without copying it."""
         view = memoryview(data)
-        forward, backward, covered_s = view[: 8 * _EDGES], view[8 * _EDGES : -4 * _EDGES], view[-4 * _EDGES :]
+        forward = view[: 8 * _EDGES]
+        backward = view[8 * _EDGES : -4 * _EDGES]
+        covered_s = view[-4 * _EDGES :]
         if sys.byteorder == "big":
             forward = memoryview(_little_endian(array("d", bytes(forward))))
             backward = memoryview(_little_endian(array("d", bytes(backward))))

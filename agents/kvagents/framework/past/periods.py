@@ -51,7 +51,8 @@ class Period:
 
     def edges(self, by: By | None = None) -> list[int]:
         """Return the boundaries of its hours, days, weeks, months or years. The outer two are its own."""
-        start, end = micros(self.start), micros(self.end)
+        start = micros(self.start)
+        end = micros(self.end)
         return [start, *edges_of(start, end, by or self.by, self.zone)[1:-1], end]
 
 

@@ -32,7 +32,8 @@ TITLES: Final = {
 async def energy(console: Console, *, period: str, by: By | None, site: Path | None) -> None:
     """Show the bill of a period: as a whole, or with `by` in parts."""
     async with console.session() as session:
-        kv, now = session.client, SYSTEM.now()
+        kv = session.client
+        now = SYSTEM.now()
         zone = await house_zone(kv)
         with usage_errors():
             chosen = period_of(period, now, zone)

@@ -45,7 +45,8 @@ async def query(
     async with opened(console, path) as (past, paths):
         zone = cast("ZoneInfo | None", await house_zone(past.kv)) if by else None
         now = datetime.now(UTC)
-        start, end = moment(since, now, zone), moment(until, now, zone)
+        start = moment(since, now, zone)
+        end = moment(until, now, zone)
         check_period(start, end)
         if by is None:
             console.show(("TIME", "PATH", "VALUE"), await _points(past, paths, start, end), empty=_EMPTY)

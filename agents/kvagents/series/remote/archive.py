@@ -46,7 +46,8 @@ class RemoteArchive:
 
     async def spans(self, path: Path, edges: Sequence[int]) -> list[Span]:
         """Compute the statistics between `edges`, from the hour of the first point on."""
-        track, end = await self.read(path, edges[0], edges[-1] + 1), min(edges[-1], micros(self.wall()))
+        track = await self.read(path, edges[0], edges[-1] + 1)
+        end = min(edges[-1], micros(self.wall()))
         if not track.times or max(edges[0], track.times[0]) >= end:
             return gathered([], edges)
         hours = edges_of(max(edges[0], track.times[0]), end, "hour")
@@ -55,9 +56,12 @@ class RemoteArchive:
 
     async def flows(self, paths: Sequence[Path], page: int) -> dict[Path, Flows]:
         """Compute one page of those series that have points there."""
-        pages, meanings, now = {}, self.meanings(), micros(self.wall())
+        pages = {}
+        meanings = self.meanings()
+        now = micros(self.wall())
         for path in paths:
-            track, about = await self.read(path, page * PAGE, (page + 1) * PAGE + 1), meanings.get(path, About())
+            track = await self.read(path, page * PAGE, (page + 1) * PAGE + 1)
+            about = meanings.get(path, About())
             if track.times:
                 compute = partial(flows_of, track, page, now, record=about.record, wraps=about.wraps)
                 pages[path] = await anyio.to_thread.run_sync(compute)

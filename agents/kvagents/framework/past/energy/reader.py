@@ -165,7 +165,8 @@ async def read_bill(kv: Client, house: House, period: Period, now: datetime, by:
         days = _Parts(period, "day", parts.now, len(house.meters))
         daily = await _read_lines(kv, past, house, days)
         if any(amount.is_booked for line in daily.flows.values() for amount in line):  # the books have no hours
-            parts, lines = days, daily
+            parts = days
+            lines = daily
     periods = [
         (name_of(start, parts.by, period.zone), parts.local(start), parts.local(end)) for start, end in parts.spans
     ]

@@ -182,7 +182,8 @@ async def sums_of(
     end = min(edges[-1], now // QUARTER + 1)
     for page in range(edges[0] // QUARTERS, -(-end // QUARTERS) if edges[0] < end else 0):
         origin = page * QUARTERS
-        first, last = max(edges[0], origin), min(end, origin + QUARTERS)
+        first = max(edges[0], origin)
+        last = min(end, origin + QUARTERS)
         following = bisect_right(edges, first)
         places = tuple(edge - origin for edge in (first, *edges[following : bisect_left(edges, last)], last))
         compute = partial(_priced, subjects, page, places, pages, pricing)
@@ -266,7 +267,8 @@ class _Pricing:
 
     def key_of(self, page: int) -> Hashable:
         """Return all that decides the prices of a page, beside the records."""
-        first, end = page * QUARTERS, (page + 1) * QUARTERS
+        first = page * QUARTERS
+        end = (page + 1) * QUARTERS
         return self._zone, self._units, *(tuple(stretches(self._timelines[side], first, end)) for side in SIDES)
 
     async def of_page(self, side: Side, page: int) -> Prices:
