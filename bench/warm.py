@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from kvnode.cli.launcher.delegation import peer_of
+from kvnode.testing.processes import pidfd_of
 
 KV: Final = str(Path(sys.executable).with_name("kv"))
 PATIENCE_S: Final = 60.0
@@ -47,8 +48,8 @@ def warm_helper(variables: Mapping[str, str], folder: Path) -> Iterator[int]:
 
 def end(pid: int) -> None:
     """Kill a process that is not our child, and wait for its end."""
-    with suppress(ProcessLookupError), open(os.pidfd_open(pid), "rb", buffering=0) as process:
-        signal.pidfd_send_signal(process.fileno(), signal.SIGKILL)
+    with suppress(ProcessLookupError), pidfd_of(pid) as process:
+        os.kill(pid, signal.SIGKILL)
         select.select([process], [], [], PATIENCE_S)
 
 

@@ -13,13 +13,15 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Final, Self
+from typing import BinaryIO, Final, Self
 
 import kvnode
 from kvnode.cli.launcher import SWITCH
 from kvnode.cli.processes.ports import free_port as free_port  # the example agent's tests import it from here
 from kvnode.data.system.user_folders import COMPOSE_DIR
 
+_PIDFD_OPEN: Final = 434
+"""The number of that system call on Linux."""
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 60.0
 COMMAND_TIMEOUT_S: Final = 60.0
@@ -202,3 +204,13 @@ class NodeProcess:
     def dump(self) -> str:
         """Return the canonical dump, which is identical for equal stores."""
         return self.kv("dump", "--format", "jsonl").stdout
+
+
+def pidfd_of(pid: int) -> BinaryIO:
+    """Open a file that becomes readable when a process exits. Python from conda lacks ``os.pidfd_open``."""
+    import ctypes
+
+    descriptor = ctypes.CDLL(None, use_errno=True).syscall(_PIDFD_OPEN, pid, 0)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return open(descriptor, "rb", buffering=0)

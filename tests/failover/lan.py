@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from kvnode.store.sqlite import FILE_NAME
+from kvnode.testing.processes import pidfd_of
 
 ADDRESS = "10.77.0.10"
 DEVICES = "10.77.0.100"
@@ -85,7 +86,7 @@ class Machine:
                 pidfds = []
                 for pid in pids:
                     with suppress(ProcessLookupError):
-                        pidfds.append(stack.enter_context(open(os.pidfd_open(pid), "rb", buffering=0)))
+                        pidfds.append(stack.enter_context(pidfd_of(pid)))
                 self.signal(signal.SIGKILL)
                 for pidfd in pidfds:
                     has_exited, _, _ = select.select([pidfd], [], [], 90)
