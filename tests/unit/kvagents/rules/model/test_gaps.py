@@ -24,7 +24,7 @@ class Watch:
 
     def see(self, minute, fact, name="a"):
         path, now, change = home(name), t(minute), None
-        before = self.facts[path] if path in self.facts else None  # noqa: SIM401  # it is no dict
+        before = self.facts[path] if path in self.facts else None  # it is no dict
         self.facts.take(path, fact, now)
         if before is not None and not fact.problem:
             change = self.gaps.note_change(path, before, fact, before.value, now)
