@@ -1250,6 +1250,7 @@ components:
         entrance: {type: boolean}
         icon: {type: string, description: The name of a Lucide icon.}
         sample: {type: boolean, description: It is one of the two values of kv init and has not been changed.}
+        hidden: {type: boolean, description: Its owner wants no tile for it.}
         members: {type: array, items: {$ref: "#/components/schemas/Path"}}
         whole: {type: [string, "null"]}
         setpoints: {type: object, description: "For a thermostat that heats and cools: the names of the parts that count in each mode, and in any other."}
