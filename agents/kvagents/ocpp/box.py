@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import anyio
 from ocpp.v16 import call
+from ocpp.v16.enums import MessageTrigger
 
 from kvagents.framework import shown
 from kvagents.ocpp.config import Charger
@@ -109,20 +110,20 @@ class Box:
             for measurand in MEASURANDS:
                 if await self._samples(*accepted, measurand):
                     accepted.append(measurand)
-        await self.accepts(call.TriggerMessage("StatusNotification", 0))
+        await self.accepts(call.TriggerMessage(MessageTrigger.status_notification, 0))
 
     async def _samples(self, *measurands: str) -> bool:
         return await self.accepts(call.ChangeConfiguration("MeterValuesSampledData", ",".join(measurands)))
 
     async def trigger(self, message: str) -> None:
         """Ask for a message about the connector. Some boxes take that request only for all connectors."""
-        if not await self.accepts(call.TriggerMessage(message, self.charger.connector)):
-            await self.accepts(call.TriggerMessage(message))
+        if not await self.accepts(call.TriggerMessage(MessageTrigger(message), self.charger.connector)):
+            await self.accepts(call.TriggerMessage(MessageTrigger(message)))
 
     async def set_clock(self) -> None:
         """A box takes its time from our answers to its heartbeats, so ask for one after a step of our clock."""
         if SYSTEM.stepped() != self._stepped:
-            await self.accepts(call.TriggerMessage("Heartbeat"))
+            await self.accepts(call.TriggerMessage(MessageTrigger.heartbeat))
 
     def earliest_time(self) -> datetime:
         """The earliest time that its clock may show. A profile that starts later would not limit it at all."""

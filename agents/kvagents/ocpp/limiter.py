@@ -19,6 +19,7 @@ from typing import Final
 
 import anyio
 from ocpp.v16 import call
+from ocpp.v16.enums import ChargingProfilePurposeType
 
 from kvagents.framework import Failed
 from kvagents.ocpp.box import Box
@@ -114,7 +115,8 @@ class Limiter:
         """This may remove our own profile, which is sent again at once. An installer's maximum is left alone."""
         async with self._lock:
             for purpose in purposes:
-                await self._box.peer.demand(call.ClearChargingProfile(charging_profile_purpose=purpose), CLEAR_S)
+                clearing = call.ClearChargingProfile(charging_profile_purpose=ChargingProfilePurposeType(purpose))
+                await self._box.peer.demand(clearing, CLEAR_S)
             await self._offer(self.current, self.phases)
 
     async def _offer(self, current: float, phases: int | None) -> None:

@@ -91,7 +91,7 @@ class Peer:
         if isinstance(message, Call):
             reply = self._answer(str(message.action), payload)
             if reply is None:
-                frame = CallError(message.unique_id, "NotImplemented", "", {})
+                frame: CallError | CallResult = CallError(message.unique_id, "NotImplemented", "", {})
             else:
                 frame = CallResult(message.unique_id, snake_to_camel_case(reply))
             await self._socket.send_str(frame.to_json())

@@ -18,6 +18,7 @@ from urllib.parse import quote
 import aiohttp
 import anyio
 from ocpp.v16 import call
+from ocpp.v16.enums import ChargePointErrorCode, ChargePointStatus
 
 from kvagents.framework import Failed, Machine
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
@@ -174,7 +175,7 @@ class Wallbox:
             self._charge()
             if state != reported or "StatusNotification" in triggered:
                 reported = state
-                await peer.demand(call.StatusNotification(1, "NoError", state))
+                await peer.demand(call.StatusNotification(1, ChargePointErrorCode.no_error, ChargePointStatus(state)))
             if self._samples_by_itself or (self.has_meter and "MeterValues" in triggered):
                 await peer.demand(call.MeterValues(1, [self._reading()]))
             await anyio.sleep(self.every_s)
@@ -182,7 +183,7 @@ class Wallbox:
     async def _boot(self, peer: Peer) -> None:
         """Announce itself. Its meter is not up yet, and gives a total of zero."""
         await peer.demand(call.BootNotification("simulated", "kvnode"))
-        await peer.demand(call.StatusNotification(0, "NoError", "Available"))
+        await peer.demand(call.StatusNotification(0, ChargePointErrorCode.no_error, ChargePointStatus.available))
         await peer.demand(call.MeterValues(1, [self._reading() | {"sampled_value": [{"value": "0"}]}]))
         self._needs_boot = False
 
