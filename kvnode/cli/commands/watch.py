@@ -18,7 +18,6 @@ from kvnode.cli.entries.described import may_be_group
 from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
 from kvnode.cli.output.stdout import while_read
 from kvnode.cli.output.template import template_option, values_output
-from kvnode.cli.processes.ending import in_order
 from kvnode.cli.trust.sight import tell_unseen
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
@@ -134,7 +133,12 @@ async def watch(
         raise CliError("the node closed the watch", Exit.UNREACHABLE)
 
     with _advice_if_behind():
-        await (follow() if handler is None else in_order(follow))
+        if handler is None:
+            await follow()
+        else:
+            from kvnode.cli.processes.ending import in_order
+
+            await in_order(follow)
     if handler is not None and handler.failures:
         raise CliError(f"{program[0]} failed {counted(handler.failures, 'time')}")
 

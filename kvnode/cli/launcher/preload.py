@@ -22,6 +22,7 @@ _IMPORTED_ON_DEMAND: Final = (
     "asyncclick.shell_completion",
     "encodings.idna",
     "encodings.utf_8_sig",
+    "kvnode.cli.entries.watched",
     "kvnode.cli.arguments.pathcomplete",
     "kvnode.cli.arguments.shells",
     "kvnode.cli.checks.dependents",

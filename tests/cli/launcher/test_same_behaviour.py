@@ -133,7 +133,7 @@ assert len(os.listdir("/proc/self/fd")) == 4, "all workers would share the file"
 def test_the_helper_learns_nothing_about_a_caller(tmp_path):
     variables = environment({"HOME": str(tmp_path / "home-of-caller")})
     looked_at = subprocess.check_output([sys.executable, "-c", RECORD_PRELOAD], env=variables, text=True).split()
-    assert {name for name in looked_at if not name.startswith("PYTHON")} <= {"TMPDIR", "TEMP", "TMP"}
+    assert {name for name in looked_at if not name.startswith(("PYTHON", "_PYTHON"))} <= {"TMPDIR", "TEMP", "TMP"}
 
 
 def test_a_worker_imports_nothing_and_the_launcher_little(newcomer):
