@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
@@ -102,7 +103,7 @@ def test_prometheus_scrapes_the_readings_with_the_configuration_of_the_manual(we
     (config,) = re.findall(r"```yaml\n(.*?)```", (docs / "reference/metrics.md").read_text(), re.DOTALL)
     config = re.sub(r"targets: .*", f'targets: ["{web.host}"]', config).replace("scheme: https", "scrape_interval: 1s")
     (tmp_path / "prometheus.yml").write_text(config)
-    (tmp_path / "kvnode.rules.yml").symlink_to(docs / "monitoring/kvnode.rules.yml")
+    shutil.copy(docs / "monitoring/kvnode.rules.yml", tmp_path)
     (tmp_path / "token.txt").write_text(admin.add("monitor", GRANTS) + "\n")
     address = f"127.0.0.1:{free_port()}"
 

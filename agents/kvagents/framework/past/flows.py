@@ -11,7 +11,7 @@ import sys
 from array import array
 from collections.abc import Container, Iterable, Sequence
 from itertools import accumulate, pairwise
-from typing import Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self
 
 from kvagents.framework.past.track import AMOUNT, HOUR, SECOND, Span, Track, number, summarized
 from kvnode.model.kinds import COUNTER
@@ -54,7 +54,7 @@ class Flows(NamedTuple):
 
     def replaced(self, at: int, quarters: Sequence[Quarter]) -> Flows:
         """Return the page with other quarter hours from position `at` on."""
-        columns = []
+        columns: list[Any] = []
         for totals, new in zip(self, zip(*quarters, strict=True), strict=True):
             changed = list(accumulate(new, initial=totals[at]))
             shift = changed[-1] - totals[at + len(new)]
@@ -63,8 +63,9 @@ class Flows(NamedTuple):
 
     def to_bytes(self) -> bytes:
         """Pack the page, little-endian. `backward` is left out if nothing has flowed that way."""
-        columns = [array("d", self.forward), array("d", self.backward if self.backward[-1] else ())]
-        return b"".join(map(_little_endian, [*columns, array("I", self.covered_s)]))
+        forward = array("d", self.forward)
+        backward = array("d", self.backward if self.backward[-1] else ())
+        return _little_endian(forward) + _little_endian(backward) + _little_endian(array("I", self.covered_s))
 
     @classmethod
     def from_bytes(cls, data: bytes) -> Self:
