@@ -38,10 +38,11 @@ export const counts = { draws: 0, frames: 0, rows: 0 };
 const drawers = new Set();
 let isDue = false;
 
-/** A redraw can move a form's button away between press and release, which loses the click. It waits this long at most. */
+/** A redraw can move a form's button or a fold away between press and release, which loses the click. It waits this long at most. */
 const PRESS_MS = 1000;
 let pressedUntil = 0;
-document.addEventListener("pointerdown", ({ target }) => (pressedUntil = target instanceof Element && target.closest("button")?.form ? performance.now() + PRESS_MS : 0), true);
+const holdsRedraws = (/** @type {EventTarget | null} */ target) => target instanceof Element && !!(target.closest("button")?.form ?? target.closest("summary"));
+document.addEventListener("pointerdown", ({ target }) => (pressedUntil = holdsRedraws(target) ? performance.now() + PRESS_MS : 0), true);
 for (const end of ["pointerup", "pointercancel"]) document.addEventListener(end, () => (pressedUntil = 0), true);
 
 /** Schedule a redraw for the next frame. Calls before that frame are coalesced. */
@@ -242,6 +243,16 @@ class Live {
       if (row) return row;
     }
     return this.preview.get(path);
+  }
+
+  /**
+   * A text that changes with what {@link get} returns for the paths of a watch. An older watch may answer for them,
+   * and hear of a change later.
+   * @param {Watch} watch
+   */
+  versionOf(watch) {
+    const all = [...this.watches.values()];
+    return String(all.slice(0, all.indexOf(watch) + 1).map(({ number, version }) => `${number}.${version}`));
   }
 
   /**

@@ -252,7 +252,7 @@ export class Overview {
       if (isComplete) this.#watchValues();
       if (isComplete && !openConflicts()) loadConflicts().catch(() => {}); // the frame asks again
     }
-    const version = `${this.#watch?.isComplete ? this.#watch.version : "loading"} ${messages(null).length} ${openConflicts()} ${stoppedAgents()}`;
+    const version = `${this.#watch?.isComplete ? live.versionOf(this.#watch) : "loading"} ${messages(null).length} ${openConflicts()} ${stoppedAgents()}`;
     if (version === this.#version) return;
     this.#version = version;
     const people = this.#devices.filter((device) => device.type === "person");
