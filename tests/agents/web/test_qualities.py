@@ -77,9 +77,12 @@ def test_a_card_tells_a_sound_gateway_from_a_dead_one(chromium, web):
         expect(card).to_have_attribute("data-quality", "fresh")
         web.write(status("house", "agent.bus.house"))
         expect(card).to_have_attribute("data-quality", "lost")
-        expect(card).to_have_attribute("title", "the gateway is offline")
+        expect(card).to_contain_text("kein Kontakt")
+        assert card.get_attribute("title") is None  # a reason that has no German form is left to the details
+        expect(tab.open("#/value/home.kettle.switch").locator(".reason")).to_have_text("the gateway is offline")
+        tab.open("#/")
         web.write(status("house", state="stopped"))
-        expect(card).to_have_attribute("title", "der Agent bus/house läuft nicht")
+        expect(card).to_have_attribute("title", "der Agent bus läuft nicht")
 
 
 def test_a_watch_of_devices_follows_their_parts_names_and_removal(web):

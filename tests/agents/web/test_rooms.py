@@ -135,7 +135,7 @@ def test_a_marked_device_asks_first_and_a_siren_is_never_shown_as_on(tab, web, c
     expect(tab.page.locator(".tile:not(.on)", has_text="Horn")).to_contain_text("set off")
     for choice in ("Cancel", "Turn off"):
         fridge.tap()
-        button(tab.page.get_by_role("dialog"), choice).click()
+        button(tab.page.get_by_role("dialog"), choice).tap()  # after a click, the next tap would count as a double one
     web.wait_for("home.fridge.switch.set", False)
     assert commands == ["home.fridge.switch"]
     web.write({"home.fridge.switch": False})
