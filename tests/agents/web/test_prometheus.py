@@ -4,11 +4,12 @@ import json
 import re
 import shutil
 import subprocess
+from contextlib import closing, suppress
 from datetime import UTC, datetime
+from http.client import HTTPConnection
 from pathlib import Path
 from types import SimpleNamespace
 from urllib.parse import urlencode
-from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
@@ -108,13 +109,12 @@ def test_prometheus_scrapes_the_readings_with_the_configuration_of_the_manual(we
     address = f"127.0.0.1:{free_port()}"
 
     def query(expression):
-        try:
-            with build_opener(ProxyHandler({})).open(
-                f"http://{address}/api/v1/query?{urlencode({'query': expression})}"
-            ) as answer:
-                return [(row["metric"], row["value"][1]) for row in json.load(answer)["data"]["result"]]
-        except OSError:  # still starting
-            return []
+        with suppress(ConnectionError), closing(HTTPConnection(address)) as connection:
+            connection.request("GET", f"/api/v1/query?{urlencode({'query': expression})}")
+            with connection.getresponse() as answer:
+                if answer.status == 200:
+                    return [(row["metric"], row["value"][1]) for row in json.load(answer)["data"]["result"]]
+        return []  # it is still starting
 
     files = (f"--config.file={tmp_path}/prometheus.yml", f"--storage.tsdb.path={tmp_path}/data")
     with running("prometheus", *files, f"--web.listen-address={address}"):
