@@ -33,7 +33,7 @@ def test_the_overview_follows_a_change_that_its_own_watch_hears_first(chromium, 
 
 def test_a_fold_stays_under_the_pointer_while_it_is_pressed(chromium, web):
     web.write(HOUSE)
-    with new_tab(chromium, web.url) as tab:
+    with new_tab(chromium, web.url, viewport={"width": 1280, "height": 2000}) as tab:  # scrolling would hide a shift
         page = tab.open("#/value/home.desk.switch")
         expect(page.get_by_role("heading", name="History")).to_be_visible()
         page.evaluate("() => { const now = performance.now(); performance.now = () => now }")
