@@ -187,7 +187,7 @@ def save_a_scene(tab: Tab) -> list[Locator]:
 def see_the_costs(tab: Tab) -> list[Locator]:
     enter_the_price(tab)
     devices = tab.page.get_by_role("region", name="Devices")
-    button(devices, "Earlier").tap()
+    button(tab.page, "Previous period").tap()
     expect(devices).to_contain_text("€21.60")
     return [devices]
 
