@@ -104,7 +104,9 @@ def _record(store: Store, series: Series, sort: Sort, rng: random.Random, months
     for start in months:
         end = min(start + MONTH, months.stop)
         age = months.stop - end
-        least_s = EXPIRED_STEP_S if age > KEEP else 60 if age > DENSE else 1
+        least_s = 60 if age > DENSE else 1
+        if age > KEEP:
+            least_s = EXPIRED_STEP_S
         times = range(start, end, max(sort.step_s, least_s) * SECOND)
         edits.insert(store, series.path, None, Track(list(times), [sort.reading(rng, time) for time in times]))
 

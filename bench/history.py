@@ -110,7 +110,7 @@ def servers(folder: FilePath, store: FilePath) -> Iterator[tuple[WebProcess, lis
                 used_ms = 0.0
                 while cpu_ms(pids) - used_ms > IDLE_MS or not at_node(node, lambda kv: Past(kv).agents()):
                     used_ms = cpu_ms(pids)
-                    time.sleep(0.5)
+                    time.sleep(0.5)  # the time over which idleness is measured
                 yield web, pids
             finally:
                 agent.terminate()

@@ -106,6 +106,7 @@ def _parent_of(pid: int) -> int:
 
 
 def _once_quiet() -> Counter[str]:
+    """Return the CPU times once the servers are idle. No event says that, so they are sampled."""
     used = _servers_s()
     for _ in range(MOST_GLANCES):
         time.sleep(GLANCE_S)

@@ -101,7 +101,8 @@ def sibling_row(sibling: Sibling, *, cut: bool = False) -> dict[str, Any]:
 def details_row(reading: Reading) -> dict[str, Any]:
     """Build a row with all details of a value."""
     row = reading_row(reading)
-    if reading.others or reading.own or reading.deleted or reading.dot == NO_DOT or "value" not in row:
+    has_one_version = not reading.others and reading.own is None and reading.dot != NO_DOT
+    if not has_one_version or reading.deleted or "value" not in row:
         return row | {"dots": sorted(map(str, reading.dots)), "siblings": siblings_rows(reading)}
     row["dots"] = [row["dot"]]
     row["siblings"] = [{field: row[field] for field in ("dot", "value", "time", "author", "node")}]

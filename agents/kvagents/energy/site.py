@@ -278,7 +278,7 @@ class Site:
         return None if reading is None else reading * per_kwh(self.price_units[path])
 
     def meters(self) -> SiteMeters:
-        """What the bill needs to know of the site."""
+        """The site's meters, for the bill."""
         roles = {part.name: (part.paths["power"], ROLES[type(part)]) for part in self.parts if type(part) in ROLES}
         prices = {side: self.prices[side] for side in SIDES if side in self.prices}
         return SiteMeters(roles, tuple(car.name for car in self.all(Car)), self.currency, prices, not self.tariffs.all)

@@ -266,8 +266,9 @@ class Past:
                 parts = await self._ask(agent, call, {**arguments, "paths": missing[at : at + MOST_PATHS]})
                 if parts is None:
                     break
-                for part in parts:  # one reply, or a list of them
-                    found |= {reply["path"]: read(reply) for reply in (part if isinstance(part, list) else [part])}
+                for part in parts:
+                    replies = part if isinstance(part, list) else [part]
+                    found |= {reply["path"]: read(reply) for reply in replies}
         return {path: found[path] if path in found else await of_node(path) for path in paths}
 
     async def _ask(self, agent: str, call: str, arguments: Mapping[str, Any]) -> list[Any] | None:

@@ -82,7 +82,7 @@ class Staging:
 
     def _columns(self, run: _Run) -> Any:
         self._file.seek(run.offset)
-        return pickle.loads(zlib.decompress(self._file.read(run.size)))  # noqa: S301  # add has written it
+        return pickle.loads(zlib.decompress(self._file.read(run.size)))  # noqa: S301  # from our own unnamed file
 
     def ties(self, path: str) -> Iterator[int]:
         """Yield the times at which a path has several different values."""

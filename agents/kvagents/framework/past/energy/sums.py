@@ -33,6 +33,7 @@ _DIGITS: Final = 8
 """Recorded prices are rounded to these, or the noise of running totals would look like changes."""
 _HOURLY: Final = 4
 _DELAY_S: Final = 5
+"""A price that is recorded this long after the hour still counts as that of the whole hour."""
 _FIELDS: Final = 7
 """The columns of :class:`Sums` that add up: all but `missing_s`."""
 
