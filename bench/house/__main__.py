@@ -17,9 +17,9 @@ import uvloop
 
 from bench.house.field import FieldBuses
 from bench.house.installation import RELEASE, install_commit, install_working_tree, python_build
-from bench.house.installed import Installed, InstalledCompact
+from bench.house.installed import Installed
 from bench.house.job import Job
-from bench.house.kv import Compact, Kv, TwoHosts
+from bench.house.kv import Kv, TwoHosts
 from bench.house.measure import Figures, measure
 from bench.house.others import HomeAssistant, NodeRed
 from bench.house.system import System
@@ -29,9 +29,7 @@ from bench.server import Missing
 REFERENCE: Final = "home-assistant"
 OURS: Final[dict[str, type[Kv]]] = {
     "installed": Installed,
-    "installed-compact": InstalledCompact,
     "kvnode": Kv,
-    "compact": Compact,
     "two-hosts": TwoHosts,
     "field-buses": FieldBuses,
 }

@@ -27,7 +27,7 @@ from bench.house.hotel.controllers import DEVICES, GATEWAY_PORT, METERS_PORT, ST
 from bench.house.hotel.line import OFF, ON, Line
 from bench.house.installation import RELEASE, install_commit, install_working_tree
 from bench.house.machine import Machine, prepare_debian
-from bench.house.usage import memory_mb
+from bench.house.usage import memory_by_process
 from bench.modbus import meter
 from bench.report import number, table
 from bench.server import Missing
@@ -35,12 +35,7 @@ from kvagents.knx.datapoints import address_number
 from tests.agents.hass.proof.network import only_loopback
 
 HOME_ASSISTANT: Final = "home-assistant"
-FORMS: Final = {
-    "installed": ("--install",),
-    "installed-compact": ("--install", "--compact"),
-    "up": (),
-    "up-compact": ("--compact",),
-}
+FORMS: Final = {"installed": ("--install",), "up": ()}
 OUTAGE_S: Final = 90.0
 """Long enough for all claims and leases to expire."""
 STEP_S: Final = 0.1
@@ -56,7 +51,7 @@ class Boot:
     """The figures of one boot."""
 
     figures: dict[str, float]
-    services_mb: dict[str, float]
+    processes_mb: dict[str, float]
 
 
 @dataclass
@@ -147,12 +142,12 @@ async def _boot(line: Line, host: Host, bare_cpu_s: float) -> Boot:
     await _until_page(host.page)
     figures["time until the page answers too, s"] = time.monotonic() - began
     await _until_rest(line, machine)
-    services_mb = {name: memory_mb([pid]) for name, pid in sorted(machine.services().items())}
+    processes_mb = memory_by_process(machine.services().values())
     figures["CPU time until all is at rest, s"] = machine.cpu_s() - bare_cpu_s
-    figures["memory at rest (PSS), MB"] = sum(services_mb.values())
+    figures["memory at rest (PSS), MB"] = sum(processes_mb.values())
     await run_sync(machine.cut_power)
     host.off_since = time.monotonic()
-    return Boot(figures, services_mb)
+    return Boot(figures, processes_mb)
 
 
 async def _measure(systems: Mapping[str, Path], rounds: int, stack: ExitStack) -> dict[str, list[Boot]]:
@@ -181,7 +176,7 @@ def _spread(values: Sequence[float]) -> str:
 
 
 def _tables(boots: Mapping[str, Sequence[Boot]]) -> str:
-    """Tabulate the figures, their ratios to Home Assistant's in the same round, and the memory of each service."""
+    """Tabulate the figures, their ratios to Home Assistant's in the same round, and the memory of each process."""
     rows = []
     for title in next(iter(boots.values()))[0].figures:
         figures = {name: [boot.figures[title] for boot in own] for name, own in boots.items()}
@@ -189,8 +184,8 @@ def _tables(boots: Mapping[str, Sequence[Boot]]) -> str:
         if reference := figures.get(HOME_ASSISTANT):
             ratios = [[ours / theirs for ours, theirs in zip(own, reference, strict=True)] for own in figures.values()]
             rows.append(("as a share of Home Assistant's", *map(_spread, ratios)))
-    memory = [(name, service, number(mb)) for name, own in boots.items() for service, mb in own[-1].services_mb.items()]
-    return f"{table(('a boot', *boots), rows)}\n\n{table(('system', 'service', 'memory, MB'), memory)}"
+    memory = [(name, part, number(mb)) for name, own in boots.items() for part, mb in own[-1].processes_mb.items()]
+    return f"{table(('a boot', *boots), rows)}\n\n{table(('system', 'process', 'memory, MB'), memory)}"
 
 
 def main() -> None:

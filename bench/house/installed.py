@@ -1,4 +1,4 @@
-"""kvnode as ``kv up --install`` sets it up: a sandboxed systemd service for each program."""
+"""kvnode as ``kv up --install`` sets it up: one sandboxed systemd service."""
 
 from __future__ import annotations
 
@@ -41,13 +41,7 @@ class Installed(Kv):
         self._machine.remove()
 
     async def _first_start(self, host: str, *options: str) -> None:
-        self._machine.run(*self._command, "up", "house", "--install", *self.options, *options)
+        self._machine.run(*self._command, "up", "house", "--install", *options)
 
     def _kv(self, *words: str) -> str:
         return self._machine.run(*self._command, *words, "--timeout", "60")
-
-
-class InstalledCompact(Installed):
-    """One host, with ``kv up --install --compact``."""
-
-    options = ("--compact",)

@@ -42,7 +42,6 @@ class Kv(System):
     """One host, run by the installation that `python` belongs to."""
 
     hosts: ClassVar[tuple[str, ...]] = ("attic",)
-    options: ClassVar[tuple[str, ...]] = ()
 
     def __init__(self, job: Job, folder: Path, python: Path) -> None:
         super().__init__(job, folder)
@@ -110,19 +109,13 @@ class Kv(System):
             await asyncio.sleep(0.1)
 
     def _up(self, host: str, *options: str) -> None:
-        command = [*self._command, "up", "house", "--host", host, *self.options, *options]
+        command = [*self._command, "up", "house", "--host", host, *options]
         self.run(command, host_environment(self.folder, host))
 
     def _kv(self, *words: str) -> str:
         command = [*self._command, *words, "--timeout", "60"]
         environment = host_environment(self.folder, self.hosts[0])
         return subprocess.check_output(command, env=environment, cwd=self.folder, text=True)
-
-
-class Compact(Kv):
-    """One host, with ``kv up --compact``."""
-
-    options = ("--compact",)
 
 
 class TwoHosts(Kv):

@@ -18,7 +18,8 @@ for top in {_GROUPS}/cpu {_GROUPS}/cpuacct; do
     mount -o remount,bind,rw $top && mkdir -p $top$(sed -n 's/.*name=systemd://p' /proc/self/cgroup)
 done
 cat /proc/sys/kernel/random/uuid >/run/boot_id && mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
-for sandboxed in /run/systemd/system/kvnode-.service.d /run/systemd/system/kvagent-.service.d; do
+for sandboxed in /run/systemd/system/kvnode-.service.d /run/systemd/system/kvagent-.service.d \\
+    /run/systemd/system/kvhouse-.service.d; do
     mkdir -p $sandboxed
     printf '%s\\n' [Service] BindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id >$sandboxed/boot.conf
 done

@@ -69,9 +69,9 @@ def standby(internet: Internet, is_metered: bool) -> Host:
     for host in (hub, site):
         (host.home / "house").mkdir()
         (host.home / "house/house.yaml").write_text(_HOUSE.format(hub=hub.address, metered=str(is_metered).lower()))
-    hub.start("up", "house", "--compact", ready=" up: ")
+    hub.start("up", "house", ready=" up: ")
     hub.kv("cluster", "invite", SITE, "--file", str(site.home / "invitation"))
-    site.start("up", "house", "--compact", "--invitation", "invitation", ready=" up: ")
+    site.start("up", "house", "--invitation", "invitation", ready=" up: ")
     return site
 
 

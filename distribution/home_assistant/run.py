@@ -17,13 +17,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from kvagents.mqtt.passwords import SALT_BYTES, Hash, name_problem, password_file
+from kvhouse.host.lineup import Description, Lineup
+from kvhouse.runtime.programs import Programs, import_shared
 from kvhouse.runtime.supervisor import Program, Supervisor, external, kv, reporting
 from kvnode.cli.errors import CliError
 from kvnode.data.system.private_files import write_private
 
 from .state import BROKER, DATA, KV, NODE, SOCKET, UID, State, become_user
 
-NODE_PORT: Final = 27590
 MQTT_PORT: Final = 1883
 OWN_USERS: Final = ("homeassistant", "addons")
 TIMEOUT_S: Final = 10.0
@@ -67,13 +68,13 @@ def _hash_of(login: Mapping[str, Any]) -> Hash:
 
 
 def kv_logins(folder: Path, logins: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the broker's options that keep ``kv/`` for some logins, after a move or once a login has ``kv``."""
+    """Return the only logins that get ``kv/``, after a move or once a login has ``kv``. Otherwise all do."""
     mark = folder / REPLACED
     has_moved = mark.exists() and mark.read_bytes() == OWN_TOPICS
     if not has_moved and not any("kv" in login for login in logins):
         return []
     granted = [login["username"] for login in logins if login.get("kv")]
-    return [f"--kv-login={name}" for name in ("homeassistant", *granted)]
+    return ["homeassistant", *granted]
 
 
 def _ask(supervisor: str, token: str, method: str, path: str, body: str | None = None) -> bytes:
@@ -134,41 +135,60 @@ def announce(supervisor: str, token: str, passwords: Mapping[str, str]) -> None:
                 print(f"kvnode: cannot announce the broker at {path}: {error}", file=sys.stderr)
 
 
+def lineup_of(folder: Path, options: Mapping[str, Any]) -> Lineup:
+    """Describe the programs. As in a house, the node and the broker share a process."""
+    node = {"name": options["name"], "data": str(folder / NODE), "socket": SOCKET, "peer": options["peers"]}
+    client = {"node": f"unix:{SOCKET}"}
+    broker: dict[str, Any] = {
+        "listen": f"0.0.0.0:{MQTT_PORT}",
+        "users": str(folder / "users"),
+        "data": str(folder / BROKER),
+    }
+    if logins := kv_logins(folder, options["logins"]):
+        broker["kv-login"] = logins
+    programs = {
+        NODE: Description(NODE, "", node | {"log-format": "text"}, is_shared=True),
+        "broker": Description("broker", "", client | broker, is_shared=True),
+        "web": Description("web", "", client),
+        "hass/house": Description("hass", "house", client | {"data": str(folder / "hass")}),
+    }
+    return Lineup(options["name"], SOCKET, programs)
+
+
 def serve(state: State, options: Mapping[str, Any], token: str | None) -> None:
     """Run all programs as ``kv up`` does, until a signal stops them. Raises CliError if one cannot start."""
     folder = state.live
     passwords = write_logins(folder, options["logins"])
     peers = [f"--peer={peer}" for peer in options["peers"]]
     node = f"--node=unix:{SOCKET}"
+    import_shared()
     with Supervisor() as supervisor:
+        programs = Programs(supervisor)
 
-        def start(name: str, stage: int, *words: str) -> Program:
-            return supervisor.start(Program(name, kv(words), stage))
+        def run(wanted: Lineup) -> None:
+            wanted.save()
+            programs.follow(wanted)
 
-        settings = (f"--name={options['name']}", f"--data={folder / NODE}", f"--socket={SOCKET}", "--log-format=text")
-        supervisor.wait_until(start("node", 0, "node", "run", *settings, *peers), partial(_listens, NODE_PORT))
+        run(lineup_of(folder, options).only(NODE))
         code = None if (folder / NODE / "key.pem").exists() else options.get("join_code")
         if code and not _kv("node", "join", node, *peers, secret=code):
             sys.exit("kvnode: could not join. A code works only while kv cluster invite is waiting.")
         # A restored store has old retained messages, such as a command to open a gate that has been closed since.
         waiting = kv(("wait", "--current", node, f"--timeout={CATCH_UP_S}"))
-        supervisor.finish(supervisor.start(Program("wait", waiting, 1, runs_once=True)))
+        supervisor.finish(supervisor.start(Program("wait", waiting, runs_once=True)))
         direction = options.get("mosquitto")
         hand_over(folder, direction, other_broker("supervisor", token))
         if direction == "restore":
             print("kvnode: the option Mosquitto is set to restore, so this app stops", flush=True)
             return
-        files = (f"--users={folder}/users", f"--data={folder / BROKER}", *kv_logins(folder, options["logins"]))
-        broker = start("broker", 1, "mqtt", "serve", node, f"--listen=0.0.0.0:{MQTT_PORT}", *files)
-        start("web", 1, "web", node)
-        start("hass/house", 2, "agent", "run", "hass", "house", node, f"--data={folder}/hass")
+        run(lineup_of(folder, options))  # the logins of kv/ depend on the handover
         nginx = external("nginx", "-e", "stderr", "-c", str(Path(__file__).with_name("ingress.conf")))
-        supervisor.start(Program("nginx", nginx, 2))
-        supervisor.wait_until(broker, partial(_listens, MQTT_PORT))
+        supervisor.start(Program("nginx", nginx))
+        programs.wait_for_guest("broker", partial(_listens, MQTT_PORT))
         if token:
             announce("supervisor", token, passwords)
         first_copy = partial(reporting, partial(state.save_copy, SOCKET, only_first=True))
-        supervisor.start(Program("copy", first_copy, 3, runs_once=True))
+        supervisor.start(Program("copy", first_copy, runs_once=True))
         supervisor.keep_running()
 
 

@@ -1,6 +1,6 @@
 """``kv up``.
 
-Units on users' disks run ``kv up --install --follow``, so that hidden option must stay.
+Units on users' disks run ``kv up --service``. Those of release 1.0.0 have ``--follow``, which now upgrades them.
 """
 
 from __future__ import annotations
@@ -26,7 +26,6 @@ from kvnode.data.system.after_loop import AfterLoop
     examples=(
         "kv up house",
         "kv up house --simulate",
-        "kv up house --compact",
         "sudo kv up house --install",
         "sudo kv up --uninstall",
         "sudo kv up house --install --host cellar --invitation cellar.invitation",
@@ -36,15 +35,16 @@ from kvnode.data.system.after_loop import AfterLoop
 @click.option("--host", metavar="NAME", help="The host to run (default: the sole one, or this machine's name).")
 @click.option("--invitation", type=FOLDER, metavar="FILE", help="Join with this file from kv cluster invite.")
 @click.option("--free-ports", is_flag=True, help="Listen on free ports of 127.0.0.1.")
-@click.option("--compact", is_flag=True, help="Save memory: programs that use no hardware share one process.")
+@click.option("--compact", is_flag=True, expose_value=False, help="Has no effect: every house is compact.")
 @click.option("--simulate", is_flag=True, help="Run all agents in a scratch folder, with stand-ins for their devices.")
-@click.option("--install", is_flag=True, help="Install systemd services instead, and remove those no longer wanted.")
-@click.option("--user/--system", "user", default=None, help="Use user services, or system services (default for root).")
-@click.option("--start/--no-start", default=True, help="With --install: start them (default), or only write the files.")
-@click.option("--dry-run", is_flag=True, help="With --install: print the units without changing anything.")
-@click.option("--stop", is_flag=True, help="Stop the installed services, until the next boot or --install.")
-@click.option("--uninstall", is_flag=True, help="Stop and remove the installed services. All data and keys are kept.")
-@click.option("--follow", is_flag=True, hidden=True, help="With --install: keep the services in step with the tree.")
+@click.option("--install", is_flag=True, help="Install a systemd service that runs the house.")
+@click.option("--user/--system", "user", default=None, help="Use a user's service, or the system's (default for root).")
+@click.option("--start/--no-start", default=True, help="With --install: start it (default), or only write the files.")
+@click.option("--dry-run", is_flag=True, help="With --install: print the unit without changing anything.")
+@click.option("--stop", is_flag=True, help="Stop the installed service, until the next boot or --install.")
+@click.option("--uninstall", is_flag=True, help="Stop and remove the installed service. All data and keys are kept.")
+@click.option("--follow", is_flag=True, hidden=True, help="With --install: replace the units of release 1.0.0.")
+@click.option("--service", is_flag=True, hidden=True, help="Run as the service that --install writes.")
 async def up(
     console: Console,
     folder: FilePath,
@@ -56,7 +56,7 @@ async def up(
     user: bool | None,
     start: bool,
     dry_run: bool,
-    compact: bool = False,
+    service: bool = False,
     follow: bool = False,
     stop: bool = False,
     uninstall: bool = False,
@@ -64,8 +64,8 @@ async def up(
     """Run this host of the house in DIR: its node, MQTT broker, web interface and agents, until SIGTERM or Ctrl-C.
 
     The first start founds a secured cluster and applies the house. Later starts run what was last applied, even if the
-    files have a mistake. Agents start and stop as kv apply and the page change the house. Each is a process with the
-    rights that it needs, and is restarted if it dies or hangs.
+    files have a mistake. Agents start and stop as kv apply and the page change the house. Each has the rights that it
+    needs, and is restarted if it dies or hangs.
     """
     from kvhouse.host.lineup import Request
     from kvhouse.runtime import foreground
@@ -81,26 +81,26 @@ async def up(
 
         if install or simulate or dry_run or not start:
             raise usage("--stop and --uninstall cannot be combined with --install, --simulate, --no-start or --dry-run")
-        no_effect("--host", "--invitation", "--compact", "--free-ports", when="with --stop or --uninstall")
+        no_effect("--host", "--invitation", "--free-ports", when="with --stop or --uninstall")
         if uninstall:
             warn(await uninstall_warnings(Places.chosen(user)))
         return AfterLoop(partial(units.stop, Places.chosen(user), uninstall=uninstall))
     if simulate and (install or invitation):
         raise usage("--simulate cannot be combined with --install or --invitation")
-    if compact and simulate:
-        raise usage("--compact cannot be combined with --simulate")
-    if not install and (user is not None or dry_run or not start):
+    if not (install or service) and (user is not None or dry_run or not start):
         raise usage("--user, --system, --no-start and --dry-run need --install")
     if simulate:
         _refuse_beside_a_node()
     if user is None:
         user = not install or os.geteuid() != 0
-    request = Request(folder, host, invitation, free_ports, compact, simulate, install, user)
-    if follow or not install:
+    request = Request(folder, host, invitation, free_ports, simulate, install or service, user)
+    if not install:
         return AfterLoop(partial(foreground.run, request))
-    from kvhouse.runtime import running
+    from kvhouse.runtime import installing
 
-    return AfterLoop(partial(running.install, request, start=start, dry_run=dry_run))
+    if follow:
+        return AfterLoop(partial(installing.upgrade, request))
+    return AfterLoop(partial(installing.install, request, start=start, dry_run=dry_run))
 
 
 def _refuse_beside_a_node() -> None:

@@ -15,9 +15,9 @@ from kvhouse.files.documents import HOUSE_YAML
 from kvhouse.files.errors import Invalid, Where
 from kvhouse.files.folder import SECRETS, read_text
 from kvhouse.files.model import House
-from kvhouse.host.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
+from kvhouse.host.hosts import SOCKETS, Layout, Settings
 from kvhouse.host.joining import keep_enclosures, refuse_second_house
-from kvhouse.host.lineup import Description, Lineup
+from kvhouse.host.lineup import Description
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.trust.admin import Admin, is_admin, load_admin, now_us, refuse_second_admin
 from kvnode.cli.trust.admission import issue_key, new_cluster
@@ -39,8 +39,8 @@ def has_key(layout: Layout) -> bool:
     return (layout.data / KEY).exists() or (layout.data / INVITATION).exists()
 
 
-def make_folders(layout: Layout, programs: Lineup | None = None) -> None:
-    """Create a host's folders, and those for the sockets of the broker and of these programs."""
+def make_folders(layout: Layout) -> None:
+    """Create a host's folders."""
     make_private_folder(layout.places.state)
     layout.places.make_agents_folder()
     layout.places.configs.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -49,12 +49,8 @@ def make_folders(layout: Layout, programs: Lineup | None = None) -> None:
     else:
         layout.places.configs.chmod(0o755)
     make_private_folder(layout.data)
-    make_private_folder(layout.data / SOCKETS)
-    agents = [one for one in (programs.programs.values() if programs else ()) if one.name]
-    for user in (*SERVER_USERS.values(), *map(user_of_program, agents)):
-        make_private_folder(folder := layout.socket_of(user).parent)
-        if not layout.places.user:
-            folder.chmod(0o755)
+    if layout.places.user:
+        make_private_folder(layout.data / SOCKETS)
 
 
 def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: str) -> None:

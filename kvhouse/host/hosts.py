@@ -13,7 +13,7 @@ import msgspec
 
 from kvhouse.files.model import Host, House
 from kvhouse.host.inheritance import LISTENERS, WILDCARDS, Inheritance, inheritances
-from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup, Request
+from kvhouse.host.lineup import ADDRESS, BROKER, NODE, PAGE, Description, Lineup, Request
 from kvhouse.host.option_names import FILES, normalised
 from kvhouse.host.view import view_of
 from kvnode.cli.connecting.address import SERVICE_DIR
@@ -25,14 +25,13 @@ from kvnode.data.text.host_port import join_host
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.applied import digest
 from kvnode.node.config.model import EACH_AGENT
-from kvnode.service.install import Places
+from kvnode.service.install import PROGRAMS_SUFFIX, Places
+from kvnode.service.unit import HOUSE_RUNTIME
 
 PORTS: Final = {"node": 27590, "broker": 1883, "web": 27580}
 SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web", ADDRESS: "house-address"}
 LOOPBACK: Final = "127.0.0.1"
 FOR_OTHER_HOSTS: Final = f"[::]:{PORTS[NODE]}"
-MOUNTED: Final = FilePath("/run/kvnode-socket")
-"""Where a system service sees the folder of its own socket."""
 SOCKET: Final = "node.sock"
 SOCKETS: Final = "sockets"
 SETTINGS_SUFFIX: Final = ".host.json"
@@ -96,15 +95,20 @@ class Layout:
         return self.places.configs / f"{self.name}{SETTINGS_SUFFIX}"
 
     @property
+    def last_lineup(self) -> FilePath:
+        """The file with the programs that its service last ran."""
+        return self.places.configs / f"{self.name}{PROGRAMS_SUFFIX}"
+
+    @property
     def backups(self) -> FilePath:
         """The usual folder of the nightly backups."""
         return self.places.agents.with_name("kvbackups")
 
     def socket_of(self, user: str) -> FilePath:
-        """Return the socket through which a program acts as `user`. Each has a folder, which a service can mount."""
+        """Return the socket through which a program acts as `user`. A system service has a folder for each."""
         if self.places.user:
             return self.data / SOCKETS / f"{user}.sock"
-        return self.data / SOCKETS / user / SOCKET
+        return HOUSE_RUNTIME / SOCKETS / user / SOCKET
 
     def folder_of(self, kind: str, name: str = "") -> FilePath:
         """Return the folder of an agent, or without `name` of a server."""
@@ -311,16 +315,11 @@ def user_of_program(program: Description) -> str:
     return f"{program.kind}-{program.name}" if program.name else SERVER_USERS[program.kind]
 
 
-def folder_kind(program: Description) -> str:
-    """Return the word that names a program's folder and unit. The broker's is that of ``kv mqtt install``."""
-    return "mqtt" if program.kind == "broker" else program.kind
-
-
 def lineup(
     settings: Settings, layout: Layout, agents: Collection[str], shared: Collection[str] = (), *, simulate: bool = False
 ) -> Lineup:
-    """Describe the node, the servers and these agents. Those named in `shared` run in one process. Pure."""
-    programs = {name: Description(name, "", dict(settings.servers[name]), name in shared) for name in PORTS}
+    """Describe the node, the servers and these agents. The `shared` ones join the node and the broker. Pure."""
+    programs = {name: Description(name, "", dict(settings.servers[name]), name != PAGE) for name in PORTS}
     if settings.address:
         programs[ADDRESS] = Description(ADDRESS, "", {"address": settings.address})
         for name in ("broker", "web"):
@@ -329,32 +328,22 @@ def lineup(
         kind, _, own = name.partition("/")
         programs[name] = Description(kind, own, dict(settings.agents.get(name, {})), name in shared, simulate)
     for program in (one for one in programs.values() if one.kind != NODE):
-        socket = layout.socket_of(user_of_program(program))
-        if simulate:
-            socket = layout.socket
-        elif not layout.places.user and not program.is_shared:
-            socket = MOUNTED / SOCKET
-        program.options.update(node=f"unix:{socket}", data=str(layout.folder_of(folder_kind(program), program.name)))
+        socket = layout.socket if simulate else layout.socket_of(user_of_program(program))
+        program.options.update(node=f"unix:{socket}", data=str(layout.places.agents / program.folder))
     node, broker = programs[NODE].options, programs["broker"].options
     node.update(name=settings.name, data=str(layout.data), socket=str(layout.socket))
     if layout.places.user and not simulate:  # the server runs as the key's owner anyway; a system service does not
         programs["web"].options.setdefault("admin-key", str(layout.places.configs / "admin"))
     if not simulate:
-        mode = "600" if layout.places.user else "666"  # only root can reach the folder, and mounts it for one service
+        mode = "600" if layout.places.user else "666"  # its folder admits only the program's group
         given = node.get("user-socket", [])
         users = SERVER_USERS["broker"], SERVER_USERS[ADDRESS], EACH_AGENT
         own_sockets = [f"{user}:{mode}={layout.socket_of(user)}" for user in users]
         node["user-socket"] = [*(given if isinstance(given, list) else [given]), *own_sockets]
         if not broker.get("insecure"):
             broker["cluster-users"] = True
-    return Lineup(
-        settings.name,
-        str(layout.socket),
-        programs,
-        {name: str(settings.listener(name)) for name in PORTS},
-        _url(settings),
-        str(layout.places.configs / f"{layout.name}.lineup.json"),
-    )
+    listeners = {name: str(settings.listener(name)) for name in PORTS}
+    return Lineup(settings.name, str(layout.socket), programs, listeners, _url(settings))
 
 
 def local(listener: str) -> tuple[str, int]:

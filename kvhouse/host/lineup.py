@@ -8,28 +8,36 @@ from typing import Any, Final
 
 import msgspec
 
+from kvnode.data.system.private_files import replace_file
 from kvnode.service.stages import Stage
 
 NODE: Final = "node"
 BROKER: Final = "broker"
 ADDRESS: Final = "address"
+PAGE: Final = "web"
 WATCHER: Final = "watcher"
 SHARED: Final = "house"
-"""The name of the process that programs share with ``--compact``."""
+"""The name of the process that the node shares with other programs."""
 
 
 @dataclass(frozen=True)
 class Request:
-    """The arguments of ``kv up``. `user` is False for system services."""
+    """The arguments of ``kv up``. `user` is False for a system service. `install` is True in the service too."""
 
     folder: FilePath
     host: str | None = None
     invitation: FilePath | None = None
     free_ports: bool = False
-    compact: bool = False
     simulate: bool = False
     install: bool = False
     user: bool = True
+
+
+class Account(msgspec.Struct, frozen=True):
+    """The user of a system service's process, with the groups of its devices."""
+
+    user: str
+    groups: tuple[str, ...] = ()
 
 
 class Description(msgspec.Struct, frozen=True):
@@ -40,15 +48,28 @@ class Description(msgspec.Struct, frozen=True):
     options: dict[str, Any]
     """Its options, as a house file names them."""
     is_shared: bool = False
-    """True if it runs in the shared process: the node's with ``--compact``, and otherwise the broker's."""
+    """True if it runs in the node's process."""
     is_simulated: bool = False
     secrets: int = 0
     """The time at which its secrets were changed, so that new ones make another description."""
+    account: Account | None = None
+    log_format: str = ""
 
     @property
     def stage(self) -> Stage:
         """Programs start in this order, and stop in the opposite one."""
         return Stage.of(self.kind, self.name)
+
+    @property
+    def folder(self) -> str:
+        """The name of the folder of an agent or a server. The broker's is that of ``kv mqtt install``."""
+        kind = "mqtt" if self.kind == BROKER else self.kind
+        return f"{kind}-{self.name}" if self.name else kind
+
+    @property
+    def service(self) -> str:
+        """The name that its service would have outside a house. The journal knows it by that name in a house too."""
+        return f"kvnode-{self.options['name']}" if self.kind == NODE else f"kvagent-{self.folder}"
 
 
 class Nightly(msgspec.Struct, frozen=True):
@@ -69,14 +90,11 @@ class LoginFile(msgspec.Struct, frozen=True):
 
 
 class Watched(msgspec.Struct, frozen=True):
-    """The programs that a host's watcher reports on, with their processes and, under systemd, their units."""
+    """The programs that a host's watcher reports on, with their processes."""
 
     host: str
     processes: dict[str, str]
     shared: list[str]
-    nightly: Nightly | None = None
-    units: dict[str, str] = {}
-    systemctl: list[str] = []
     is_one_of_several: bool = False
     logins: list[LoginFile] = []
     missing: dict[str, list[str]] = {}
@@ -91,11 +109,23 @@ class Lineup(msgspec.Struct, frozen=True):
     host: str
     socket: str
     programs: dict[str, Description]
-    listeners: dict[str, str]
+    listeners: dict[str, str] = {}
     """The first address of each server."""
-    url: str
-    file: str
-    """The file from which a shared process reads this."""
+    url: str = ""
+    nightly: Nightly | None = None
+
+    @property
+    def file(self) -> FilePath:
+        """The file from which the shared process reads this."""
+        return lineup_file(self.socket)
+
+    def only(self, *names: str) -> Lineup:
+        """Return the lineup with only these programs."""
+        return msgspec.structs.replace(self, programs={name: self.programs[name] for name in names})
+
+    def save(self, file: FilePath | None = None) -> None:
+        """Write it to its own file, or to another. Its readers may be other users. Raises OSError."""
+        replace_file(file or self.file, msgspec.json.encode(self), mode=0o644, is_synced=file is not None)
 
     def shared(self) -> dict[str, Description]:
         """Return the programs that run in one process."""
@@ -103,11 +133,22 @@ class Lineup(msgspec.Struct, frozen=True):
 
     def process_of(self, name: str) -> str:
         """Return the name of the process that runs a program."""
-        if not self.programs[name].is_shared:
-            return name
-        return SHARED if self.programs[NODE].is_shared else BROKER
+        return SHARED if self.programs[name].is_shared else name
+
+
+def lineup_file(socket: str | FilePath) -> FilePath:
+    """Return the file with the lineup that runs beside a node's socket."""
+    return FilePath(socket).with_suffix(".lineup.json")
 
 
 def decoded(data: bytes) -> Lineup:
     """Parse a lineup's JSON."""
     return msgspec.json.decode(data, type=Lineup)
+
+
+def read_lineup(file: FilePath) -> Lineup | None:
+    """Return the lineup in a file, or None if there is no usable one."""
+    try:
+        return decoded(file.read_bytes())
+    except (OSError, msgspec.DecodeError):
+        return None

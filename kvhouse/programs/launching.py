@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from kvnode.node.config.load import Settings
 
 _COMMANDS: Final = {
-    NODE: ("kvnode.cli.commands.node", "run", ("node", "run")),
-    "broker": ("kvagents.mqtt.commands.serve", "serve", ("mqtt", "serve")),
-    "web": ("kvagents.web.command", "web", ("web",)),
+    NODE: ("kvnode.cli.commands.node", "run"),
+    "broker": ("kvagents.mqtt.commands.serve", "serve"),
+    "web": ("kvagents.web.command", "web"),
 }
-"""The command of each server: its module, its name there, and its words."""
+"""The command of each server: its module, and its name there."""
 _LEVELS: Final = ("debug", "info", "warning", "error")
 
 
@@ -32,16 +32,6 @@ class BadOption(Exception):
     def __init__(self, message: str, key: str | None = None) -> None:
         super().__init__(message)
         self.key = key
-
-
-def command_line(program: Description) -> list[str]:
-    """Return the arguments to ``kv`` that run a program, for a service manager."""
-    words = ["agent", "run", program.kind, program.name] if program.name else list(_COMMANDS[program.kind][2])
-    for key, value in program.options.items():
-        for one in value if isinstance(value, list) else [value]:
-            if one is not None and one is not False:
-                words.append(f"--{key}" if one is True else f"--{key}={one}")
-    return words
 
 
 def node_settings(program: Description) -> Settings:
@@ -74,20 +64,16 @@ def launch_of(program: Description) -> Launch:
 
 
 def run(program: Description) -> int:
-    """Run a program in this process until a signal stops it, and return its exit code. Raises CliError."""
+    """Run any program but the node in this process until a signal stops it. Returns its exit code."""
     try:
-        if program.kind != NODE:
-            return launch_of(program).run()
-        from kvnode.building.service import main
-
-        return main(node_settings(program))
+        return launch_of(program).run()
     except BadOption as error:
         raise click.UsageError(str(error)) from None
 
 
 def _arguments(program: Description) -> dict[str, Any]:
     """Return a server's options as its command would have parsed them."""
-    module, attribute, _ = _COMMANDS[program.kind]
+    module, attribute = _COMMANDS[program.kind]
     params = getattr(import_module(module), attribute).params
     known = {flag[2:]: param for param in params for flag in (*param.opts, *param.secondary_opts)}
     arguments = {}

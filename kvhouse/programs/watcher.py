@@ -8,7 +8,6 @@ from __future__ import annotations
 import hashlib
 import math
 import os
-import signal
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Any, Final
@@ -21,12 +20,14 @@ from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.host.lineup import WATCHER, Watched
 from kvhouse.programs.plain_rules import RULES, is_ordinary, plain_rules
 from kvhouse.upkeep.health import LOOK_S, HealthReporter
+from kvhouse.upkeep.processes import load_upkeep
 from kvhouse.upkeep.removal import removal_error
 from kvnode.client import Change, Client, KvError, Reading, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord
 from kvnode.data.subtrees import ABOUT
 from kvnode.model.applied import RECORD
+from kvnode.service.house_control import wake_house
 
 QUIET_S: Final = 0.2
 """The first change wakes the supervisor at once. Further ones within this time wake it once more."""
@@ -55,37 +56,35 @@ def _is_watched(entry: Reading | Change) -> bool:
 def launch(
     socket: str,
     seen: str,
-    supervisor: int,
     watched: Mapping[str, Any],
     unadmitted: Collection[str] = (),
     skip_plain_rules: bool = False,
 ) -> Launch:
-    """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on.
+    """Prepare the watcher. `seen` is the fingerprint that the supervisor has acted on.
 
     It is also woken when one of the `unadmitted` agents gets its rights.
     """
-    watch = partial(_watch, seen=seen, supervisor=supervisor, skip_plain_rules=skip_plain_rules)
-    serve = partial(_serve, socket, watch, supervisor, msgspec.convert(watched, Watched), unadmitted)
+    watch = partial(_watch, socket=socket, seen=seen, skip_plain_rules=skip_plain_rules)
+    serve = partial(_serve, socket, watch, msgspec.convert(watched, Watched), unadmitted)
     return Launch(WATCHER, "warning", serve)
 
 
 async def _serve(
     socket: str,
     watch: Callable[[Client], Awaitable[None]],
-    supervisor: int,
     watched: Watched,
     unadmitted: Collection[str],
 ) -> None:
     async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
-        tasks.start_soon(HealthReporter(client, socket, watched).run)
-        tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], supervisor)
-        tasks.start_soon(_watch_removal, client, watched, supervisor)
+        tasks.start_soon(HealthReporter(client, socket, watched, partial(load_upkeep, socket)).run)
+        tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], socket)
+        tasks.start_soon(_watch_removal, client, watched, socket)
         for agent in unadmitted:
-            tasks.start_soon(_watch_admission, client, agent, supervisor)
+            tasks.start_soon(_watch_admission, client, agent, socket)
         await watch(client)
 
 
-async def _watch_admission(client: Client, agent: str, supervisor: int) -> None:
+async def _watch_admission(client: Client, agent: str, socket: str) -> None:
     """Wake the supervisor when an agent has got its rights."""
     from kvhouse.upkeep.signing import wait_for_rights
 
@@ -95,30 +94,30 @@ async def _watch_admission(client: Client, agent: str, supervisor: int) -> None:
         except KvError:
             await anyio.sleep(QUIET_S)
         else:
-            os.kill(supervisor, signal.SIGUSR1)
+            wake_house(socket)
             return
 
 
-async def _watch_removal(client: Client, watched: Watched, supervisor: int) -> None:
+async def _watch_removal(client: Client, watched: Watched, socket: str) -> None:
     """Wake the supervisor when the host is removed from the cluster, or admitted again."""
     async with client.follow([removal_error(watched.host)], events=False) as stream:
         while True:
             for change in (item for item in await stream.take() if isinstance(item, Change)):
                 record = ErrorRecord.from_value(change.value)
                 if (record is not None and record.is_open) != watched.is_removed:
-                    os.kill(supervisor, signal.SIGUSR1)
+                    wake_house(socket)
 
 
-async def _wait_for_files(missing: Collection[str], supervisor: int) -> None:
+async def _wait_for_files(missing: Collection[str], socket: str) -> None:
     """Wake the supervisor when a file that a program lacks has appeared. Nothing announces that."""
     while missing:
         await anyio.sleep(LOOK_S)
         if any(map(os.path.exists, missing)):
-            os.kill(supervisor, signal.SIGUSR1)
+            wake_house(socket)
             await anyio.sleep(RETRY_S)
 
 
-async def _watch(client: Client, *, seen: str, supervisor: int, skip_plain_rules: bool) -> None:
+async def _watch(client: Client, *, socket: str, seen: str, skip_plain_rules: bool) -> None:
     entries: dict[Path, Change] = {}
     is_complete = False
     async with client.follow(["agent.#", f"{ABOUT}.#", str(RECORD)]) as stream:
@@ -130,5 +129,5 @@ async def _watch(client: Client, *, seen: str, supervisor: int, skip_plain_rules
                 elif isinstance(item, Change):
                     entries[item.path] = item
             if is_complete and fingerprint(entries, skip_plain_rules=skip_plain_rules) != seen:
-                os.kill(supervisor, signal.SIGUSR1)
+                wake_house(socket)
                 await anyio.sleep(QUIET_S)

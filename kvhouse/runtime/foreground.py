@@ -1,7 +1,10 @@
-"""Runs a host's programs in the foreground.
+"""Runs a host's programs, in the same way in a terminal, in a container and as a service.
 
-The supervisor lives as long as the house, and every program is forked from it, so it holds only what they share. At
-the start, and whenever the watcher wakes it, it runs the :mod:`~kvhouse.runtime.steward`, which sends it lineups.
+The supervisor lives as long as the house, and every program is forked from it, so it holds only what they share. It
+reads neither the tree nor a key. For that, it forks two short-lived processes:
+
+* the :mod:`~kvhouse.runtime.steward`, at the start and whenever it is woken, which sends it lineups;
+* the upkeep of :mod:`kvhouse.upkeep.nightly`, at intervals.
 """
 
 from __future__ import annotations
@@ -9,177 +12,164 @@ from __future__ import annotations
 import json
 import math
 import os
-import signal
 import socket
 import sys
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, suppress
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from importlib import import_module
 from pathlib import Path as FilePath
 from typing import Final
 
 import msgspec
 
-from kvhouse.host.lineup import BROKER, NODE, SHARED, WATCHER, Description, Lineup, Request, decoded
-from kvhouse.runtime.supervisor import Program, Supervisor, reporting
-from kvhouse.upkeep import processes
-from kvnode.cli.connecting.address import is_served
+from kvhouse.host.hosts import saved_settings
+from kvhouse.host.lineup import Lineup, Nightly, Request, decoded
+from kvhouse.runtime.privileges import become_keeper_of_files
+from kvhouse.runtime.programs import Programs, import_shared
+from kvhouse.runtime.supervisor import Program, Supervisor, next_pause_s, reporting
+from kvhouse.upkeep import nightly, processes
 from kvnode.cli.errors import Exit
 from kvnode.data.system.user_folders import SANDBOX, sandbox
-from kvnode.data.system.versions import installed_version
+from kvnode.service import house_control
 from kvnode.service.house_sockets import simulation_link
-from kvnode.service.manager import PIPE_VARIABLE
-from kvnode.service.stages import Stage
-from kvnode.service.stop_order import GROUP_VARIABLE
-from kvnode.service.unit import PROGRAM_START_S, PROGRAM_WATCHDOG_S, SHARED_WATCHDOG_S, WATCHDOG_S
+from kvnode.service.manager import PIPE_VARIABLE, ServiceManager
+from kvnode.service.unit import PROGRAM_START_S
 
 MAX_SCRATCH_BYTES: Final = 30
 """A longer TMPDIR leaves too little room for the paths of a simulation's sockets."""
 _SHORT: Final = "/tmp"  # noqa: S108 - only the parent of a private folder with a random name
 _NOT_INHERITED: Final = ("STATE_DIRECTORY", "NOTIFY_SOCKET", PIPE_VARIABLE, "WATCHDOG_USEC", "KVNODE_INSECURE")
-_WATCHDOGS_S: Final = {NODE: WATCHDOG_S, WATCHER: WATCHDOG_S, SHARED: SHARED_WATCHDOG_S}
-_SHARED: Final = (
-    "anyio._backends._asyncio",
-    "cryptography.hazmat.backends.openssl.backend",
-    "cryptography.hazmat.primitives.asymmetric.ec",
-    "kvagents.framework.driving.drive",
-    "kvagents.framework.running.run",
-    "kvhouse.programs.launching",
-    "kvnode.client.follow",
-    "kvnode.client.trust",
-    "sqlite3",
-    "uvloop",
-)
-"""Most programs need these modules. Importing them before the fork saves memory and time."""
 
 
-def _import_shared(request: Request) -> None:
-    """Import the common modules, and the kinds that allow it. Otherwise the steward and the agent would each do so."""
-    from kvagents.framework.running import registry
-    from kvhouse.host.hosts import saved_settings
-    from kvnode.data.system.kind_files import kinds_to_preload
+class _Host:
+    """The supervisor's part in keeping a host up to date."""
 
-    for name in _SHARED:
-        with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
-            import_module(name)
-    if settings := saved_settings(request, request.host):
-        kinds = {agent.partition("/")[0] for agent in settings.agents}
-        for kind in kinds_to_preload(kinds):
-            with suppress(registry.RegistryError):  # the steward reports that
-                registry.load(kind)
-
-
-def _run_alone(program: Description) -> int:
-    from kvhouse.programs import launching
-
-    return launching.run(program)
-
-
-def _run_shared(file: str) -> None:
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also during the import
-    from kvhouse.runtime import compact
-
-    compact.main(FilePath(file))
-
-
-class _Programs:
-    """The running programs of a host."""
-
-    def __init__(self, supervisor: Supervisor) -> None:
+    def __init__(self, request: Request, supervisor: Supervisor, door: socket.socket) -> None:
+        self._request: Final = request
         self._supervisor: Final = supervisor
-        self._running: Final[dict[str, tuple[Description, Program]]] = {}
-        self.lineup: Lineup | None = None
-        self._socket = ""
-        supervisor.on_change = self._publish
+        self._programs: Final = Programs(supervisor)
+        self._door: Final = door
+        """The socket of :mod:`kvnode.service.house_control`. It listens once the node does."""
+        self._upkeep: tuple[Nightly | None, Program] | None = None
+        self.failure = ""
+        """How the last steward failed, or an empty text."""
 
-    def _publish(self, programs: Sequence[Program]) -> None:
-        if self._socket:
-            running = {one.name: one.process() for one in programs if not one.runs_once}
-            processes.save(self._socket, processes.SUPERVISED, running)
-
-    def follow(self, wanted: Lineup) -> dict[str, int | None]:
-        """Stop and start programs until these run, and return their processes."""
-        self._socket = wanted.socket
-        alone = {name: one for name, one in wanted.programs.items() if not one.is_shared}
-        shared, first = (SHARED, NODE) if NODE in wanted.shared() else (BROKER, BROKER)
-        if wanted.shared():
-            alone = {shared: wanted.programs[first], **alone}
-        gone = [name for name, (description, _) in self._running.items() if alone.get(name) != description]
-        self._supervisor.stop([self._running.pop(name)[1] for name in gone])
-        if shared in self._running and (pid := self._running[shared][1].pid) is not None:
-            os.kill(pid, signal.SIGHUP)
-        for name, description in sorted(alone.items(), key=lambda pair: pair[1].stage):
-            if name not in self._running:
-                main = partial(_run_shared, wanted.file) if name == shared else partial(_run_alone, description)
-                is_node = description.kind == NODE
-                # The process of --compact has guests of all stages. So all get their signal at once, and take turns.
-                stage = Stage.NODE if shared == SHARED else description.stage
-                program = Program(name, partial(reporting, main), stage)
-                program.watchdog_s = _WATCHDOGS_S.get(name, PROGRAM_WATCHDOG_S)
-                program.start_s = math.inf if is_node else PROGRAM_START_S
-                self._supervisor.start(program)
-                self._running[name] = description, program
-                if is_node and self.lineup is None:
-                    self._supervisor.wait_until(program, partial(is_served, FilePath(wanted.socket)))
-        self.lineup = wanted
-        return {name: self._running[wanted.process_of(name)][1].pid for name in wanted.programs}
-
-    def consult(self, request: Request) -> int:
-        """Run a steward, and follow each lineup that it sends. Returns its exit code."""
+    def consult(self, task: str, limit_s: float = math.inf) -> int:
+        """Run a steward with a function of :mod:`~kvhouse.runtime.running`, and return its exit code."""
         ours, theirs = socket.socketpair()
-
-        def start(wanted: Lineup) -> Mapping[str, int | None]:
-            theirs.sendall(msgspec.json.encode(wanted) + b"\n")
-            with theirs.makefile("rb") as replies:
-                pids: dict[str, int | None] = json.loads(replies.readline())
-            return pids
-
         with ours:
             with theirs:
-                main = partial(reporting, partial(_round, request, self.lineup, start))
-                steward = self._supervisor.start(Program("steward", main, sys.maxsize, prints=True, runs_once=True))
+                main = partial(_steward, task, self._request, self._programs.lineup, theirs)
+                steward = self._chore("steward", main)
+                steward.prints = True
+                steward.descriptors = (theirs.fileno(),)
+                steward.watchdog_s = PROGRAM_START_S
+                steward.start_s = limit_s
+                self._supervisor.start(steward)
             while message := self._supervisor.receive(ours):
-                reply = json.dumps(self.follow(decoded(message)))
+                reply = json.dumps(self._follow(decoded(message)))
                 with suppress(BrokenPipeError):  # its exit code says why
                     ours.sendall(f"{reply}\n".encode())
-        return self._supervisor.finish(steward)
+        code = self._supervisor.finish(steward)
+        self.failure = steward.failure if code else ""
+        if self._programs.lineup is not None and not self._request.simulate:
+            self._renew_upkeep(self._programs.lineup)
+        return code
+
+    def _follow(self, wanted: Lineup) -> dict[str, int | None]:
+        if not self._door.getsockname():
+            house_control.listen(self._door, wanted.socket)
+            processes.forget(wanted.socket, processes.UPKEEP)
+        return self._programs.follow(wanted)
+
+    def _chore(self, name: str, main: Callable[[], None]) -> Program:
+        chore = Program(name, partial(reporting, main), runs_once=True)
+        if not self._request.user:
+            chore.prepare = become_keeper_of_files
+        return chore
+
+    def _renew_upkeep(self, lineup: Lineup) -> None:
+        """Have the upkeep look now, and start it over if the backups have moved."""
+        if self._upkeep is not None and self._upkeep[0] != lineup.nightly:
+            self._supervisor.stop([self._upkeep[1]])
+            processes.forget(lineup.socket, processes.UPKEEP)
+            self._upkeep = None
+        if self._upkeep is None:
+            upkeep = self._chore("upkeep", partial(nightly.take_turn, lineup, time.monotonic() + nightly.LOOK_S))
+            upkeep.every_s = nightly.LOOK_S
+            self._upkeep = lineup.nightly, self._supervisor.start(upkeep)
+        elif self._upkeep[1].pid is None:
+            self._upkeep[1].due = time.monotonic()
+
+    def keep_up_to_date(self) -> None:
+        """Run a steward whenever the host is woken, and again after one has failed. Raises Stopped."""
+        pause_s = 0.0
+        while True:
+            pause_s = next_pause_s(pause_s, 0) if self.failure else 0.0
+            self._supervisor.keep_running(self._door, pause_s or None)
+            with house_control.callers(self._door):
+                self.consult("take_round")
 
 
-def _round(request: Request, before: Lineup | None, start: Callable[[Lineup], Mapping[str, int | None]]) -> None:
+def _steward(task: str, request: Request, before: Lineup | None, line: socket.socket) -> None:
     from kvhouse.runtime import running
 
-    (running.follow_services if request.install else running.in_foreground)(request, before, start)
+    def start(wanted: Lineup) -> Mapping[str, int | None]:
+        line.sendall(msgspec.json.encode(wanted) + b"\n")
+        with line.makefile("rb") as replies:
+            reply = replies.readline()
+        if not reply:  # the supervisor is stopping, and says why
+            os._exit(Exit.FAILED)
+        pids: dict[str, int | None] = json.loads(reply)
+        return pids
+
+    getattr(running, task)(request, before, start)
+
+
+@contextmanager
+def _scratch_folders() -> Iterator[None]:
+    """Keep a simulation's data and settings in a temporary folder."""
+    parent = _SHORT if len(tempfile.gettempdirb()) > MAX_SCRATCH_BYTES else None
+    with (
+        tempfile.TemporaryDirectory(prefix="kv-", dir=parent) as scratch,
+        simulation_link(FilePath(scratch), os.environ),
+    ):
+        if folder := sandbox(os.environ):  # only the socket goes there
+            os.environ["XDG_RUNTIME_DIR"] = str(folder)
+            del os.environ[SANDBOX]
+        os.environ.update(XDG_STATE_HOME=scratch, XDG_CONFIG_HOME=scratch)
+        for name in [name for name in os.environ if name.startswith("KVNODE_")]:  # such as peers
+            del os.environ[name]
+        yield
 
 
 def run(request: Request) -> int:
-    """Run a host until a signal stops it. With `request.install`, systemd runs its programs. Raises CliError."""
+    """Run a host until a signal stops it. `request.install` means that this is its service. Raises CliError."""
+    systemd = ServiceManager()
     for name in _NOT_INHERITED:
         os.environ.pop(name, None)
-    if request.compact:
-        os.environ[GROUP_VARIABLE] = os.urandom(8).hex()
-    elif not request.install:
-        _import_shared(request)
-    installed_version()  # cached now, because the programs run what was installed at this moment
-    code: int = Exit.OK
+    settings = saved_settings(request, request.host)
+    import_shared([agent.partition("/")[0] for agent in settings.agents] if settings else ())
     with ExitStack() as stack:
         if request.simulate:
-            parent = _SHORT if len(tempfile.gettempdirb()) > MAX_SCRATCH_BYTES else None
-            scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="kv-", dir=parent))
-            stack.enter_context(simulation_link(FilePath(scratch), os.environ))
-            if folder := sandbox(os.environ):  # only the socket goes there
-                os.environ["XDG_RUNTIME_DIR"] = str(folder)
-                del os.environ[SANDBOX]
-            os.environ.update(XDG_STATE_HOME=scratch, XDG_CONFIG_HOME=scratch)
-            for name in [name for name in os.environ if name.startswith("KVNODE_")]:  # such as peers
-                del os.environ[name]
+            stack.enter_context(_scratch_folders())
             request = replace(request, free_ports=True)
-        supervisor = stack.enter_context(Supervisor())
-        programs = _Programs(supervisor)
-        code = programs.consult(request)
-        while code == Exit.OK:
-            supervisor.keep_running()
-            programs.consult(request)
-    return code
+        door = stack.enter_context(house_control.door())
+        supervisor = stack.enter_context(Supervisor(systemd))
+        host = _Host(request, supervisor, door)
+        code = host.consult("take_round", PROGRAM_START_S if request.install else math.inf)
+        if code != Exit.OK and request.install:  # at a boot, nobody is there to mend it
+            failure = host.failure
+            code = host.consult("resume")
+            host.failure = failure
+        if code != Exit.OK:
+            systemd.tell(f"STATUS={host.failure}")
+            return code
+        systemd.tell("READY=1")
+        host.keep_up_to_date()
+    if supervisor.is_upgrading and not (request.install or request.simulate):  # systemd restarts a service itself
+        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606  # our own command line
+    return Exit.OK

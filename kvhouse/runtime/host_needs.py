@@ -5,10 +5,9 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path as FilePath
 from typing import Any
-
-import msgspec
 
 from kvagents.framework.cli.host_needs import SERVERS, needs_of_agent, needs_of_server
 from kvagents.framework.running import registry
@@ -23,14 +22,12 @@ from kvhouse.host.hosts import (
     Layout,
     Settings,
     choose_host,
-    folder_kind,
     lineup,
     root_of,
 )
-from kvhouse.host.lineup import NODE, Description, Lineup, decoded
+from kvhouse.host.lineup import NODE, Description, Lineup, lineup_file, read_lineup
 from kvhouse.planning import applying, roster
 from kvhouse.programs.launching import BadOption, node_settings, option_texts
-from kvhouse.runtime.units import STEWARD, unit_of
 from kvnode.cli.connecting.address import is_served
 from kvnode.cli.errors import CliError, usage
 from kvnode.client import Client
@@ -38,14 +35,15 @@ from kvnode.core.path import Path
 from kvnode.node.diagnosis.needs import needs_of_node
 from kvnode.service.install import Places
 from kvnode.service.installed_unit import InstalledUnit
-from kvnode.service.needs import DeviceFile, Need, ProgramNeeds, SecretFile, new_account
+from kvnode.service.needs import DeviceFile, Need, ProgramNeeds, SecretFile, ServiceAccount, new_account
+from kvnode.service.unit import HouseUnit
 from kvnode.service.whereabouts import sudo
 
 
 def needs_of_host(
     folder: FilePath, layout: Layout, programs: Lineup, entries: Mapping[Path, Any], *, as_installed: bool = False
 ) -> list[ProgramNeeds]:
-    """Return the needs of a host's programs: as they would start now or, with `as_installed`, as their units are."""
+    """Return the needs of a host's programs: as they would start now or, with `as_installed`, as their service runs."""
     agents = by_agent(entries)
     is_up = is_served(layout.socket)
     install = sudo("up", str(folder.absolute()), "--install")
@@ -55,14 +53,30 @@ def needs_of_host(
             label, needs = _needs_of(name, program, agents)
         except (BadOption, registry.RegistryError, ValueError):
             continue  # kv plan reports these
-        own = layout.places.state if name == NODE else layout.folder_of(folder_kind(program), program.name)
+        own = layout.places.state if name == NODE else layout.places.agents / program.folder
         classes = [need.device_class for need in needs if isinstance(need, DeviceFile)]
         account = new_account(layout.places, own, classes)
         if as_installed:
-            with suppress(OSError):  # it is not installed
-                account = InstalledUnit(layout.places, unit_of(programs, name)).account(own)
+            account = _installed_account(layout, name, own) or account
         all_needs.append(ProgramNeeds(label, needs, account, may_be_running=is_up, install=install))
     return all_needs
+
+
+def _installed_account(layout: Layout, name: str, folder: FilePath) -> ServiceAccount | None:
+    """Return the account that a program has in the host's system service, if it runs there."""
+    installed = read_lineup(layout.last_lineup)
+    if installed is None or name not in installed.programs:
+        return None
+    process = installed.programs[NODE if installed.programs[name].is_shared else name]
+    with suppress(OSError):  # it has been uninstalled
+        of_unit = _unit_of(layout).account(folder)
+        if of_unit is not None and process.account is not None:
+            return replace(of_unit, groups=of_unit.groups.union(process.account.groups))
+    return None
+
+
+def _unit_of(layout: Layout) -> InstalledUnit:
+    return InstalledUnit(layout.places, HouseUnit(layout.name).file_name)
 
 
 def _needs_of(name: str, program: Description, agents: Mapping[Path, Mapping[Path, Any]]) -> tuple[str, list[Need]]:
@@ -73,7 +87,7 @@ def _needs_of(name: str, program: Description, agents: Mapping[Path, Mapping[Pat
         kind = registry.load(program.kind, to_plan=True)
         machine = machine_of(kind, program.name, option_texts(program))
         return name, needs_of_agent(kind, program.name, agents.get(root_of(name), {}), machine)
-    server = folder_kind(program)
+    server = program.folder
     return (SERVERS[server], needs_of_server(server, program.options)) if server in SERVERS else (name, [])
 
 
@@ -125,8 +139,6 @@ def _of_files(folder: FilePath, saved: Settings | None, *, is_user: bool) -> lis
 def _has_free_ports(layout: Layout, programs: Lineup) -> bool:
     """Return True if the host is installed with ``--free-ports``, or runs on other ports than those of its files."""
     with suppress(OSError):
-        return "--free-ports" in InstalledUnit(layout.places, f"{STEWARD}{layout.name}.service").arguments()
-    with suppress(OSError, msgspec.DecodeError):
-        running = decoded(FilePath(programs.file).read_bytes())
-        return is_served(layout.socket) and running.listeners != programs.listeners
-    return False
+        return "--free-ports" in _unit_of(layout).arguments()
+    running = read_lineup(lineup_file(layout.socket))
+    return running is not None and is_served(layout.socket) and running.listeners != programs.listeners

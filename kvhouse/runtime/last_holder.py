@@ -12,7 +12,7 @@ from kvhouse.host.hosts import SETTINGS_SUFFIX, Layout, Settings
 from kvhouse.losses import read_outlook
 from kvnode.client import KvError, connect
 from kvnode.service.install import Places
-from kvnode.service.unit import Unit
+from kvnode.service.unit import HouseUnit
 
 PATIENCE_S: Final = 10.0
 
@@ -22,7 +22,7 @@ async def uninstall_warnings(places: Places) -> list[str]:
     units = {file.name for file in places.house_units()}
     warnings = []
     for settings in map(Settings.read, places.configs.glob(f"*{SETTINGS_SUFFIX}")):
-        if settings is None or Unit(settings.name, ()).file_name not in units:
+        if settings is None or HouseUnit(settings.name).file_name not in units:
             continue
         if address := settings.in_force().address:
             warnings += await _of_host(Layout.of(settings.name, os.environ, user=places.user), address)

@@ -79,8 +79,8 @@ def _lives(pid: int | None) -> bool:
         return False
     try:
         os.kill(pid, 0)
-    except ProcessLookupError:
-        return False
+    except OSError as error:
+        return isinstance(error, PermissionError)  # it runs as another user
     return True
 
 

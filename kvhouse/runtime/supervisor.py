@@ -1,14 +1,14 @@
-"""Runs programs as child processes: restarts those that die or hang, and stops them in order.
+"""Runs programs as child processes: restarts those that die or hang, and stops them.
 
 Children are forked, so they share the modules that the parent has imported. The parent never has an event loop or a
-key. Each child has its own process group, so that Ctrl-C reaches only the parent.
+key. Each child has its own process group, so that Ctrl-C reaches only the parent. All get their signal to
+stop at once, and take turns; see :mod:`kvnode.service.stop_order`.
 
 A child shows progress as it would to systemd, but on a pipe. See :mod:`kvnode.service.watchdog`.
 """
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import math
 import os
@@ -22,13 +22,16 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import pairwise
 from pathlib import Path as FilePath
 from typing import Any, Final, NoReturn, Self
 
+from kvhouse.runtime.privileges import Prctl
 from kvhouse.upkeep.processes import HUNG, Process, ending
 from kvnode.cli.errors import CliError, Exit, complain, explain, unwrap
 from kvnode.cli.main import main as kv_main
 from kvnode.data.clock import until_next
+from kvnode.data.system import journal
 from kvnode.data.system.versions import installed_version
 from kvnode.service.manager import PIPE_VARIABLE, ServiceManager
 from kvnode.service.watchdog import BEATS, Stall
@@ -42,26 +45,34 @@ LOOK_S: Final = 2.0
 AFTER_BEAT_S: Final = 0.005
 """The supervisor looks this long after its programs have sent their keep-alives."""
 MAX_REASON_CHARS: Final = 300
-_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
+_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
+UPGRADE: Final = "X_UPGRADE=1"
+"""A program sends this to have the supervisor end, and start again as the version that is installed."""
 _FAILED: Final = "X_FAILED="
-_PR_SET_PDEATHSIG: Final = 1
-_PR_SET_NAME: Final = 15
 
 
 class Stopped(Exception):
-    """A signal has asked the supervisor to stop. It ends the supervisor's block without an error."""
+    """A signal or an upgrade has asked the supervisor to stop. It ends the supervisor's block without an error."""
 
 
 @dataclass(eq=False)
 class Program:
-    """A program to keep running. `main` runs in the child and returns its exit code. Higher stages stop first."""
+    """A program to keep running. `main` runs in the child and returns its exit code."""
 
     name: str
     main: Callable[[], int]
-    stage: int = 0
+    prepare: Callable[[], None] = lambda: None
+    """Runs in the child first, and may change its user."""
+    descriptors: tuple[int, ...] = ()
+    """The parent's descriptors that it keeps, beside the standard ones."""
+    log_name: str = ""
+    """Its identifier in systemd's journal, if that is not the parent's."""
     prints: bool = False
     """True if it shares the standard output of the supervisor."""
     runs_once: bool = False
+    """True if its end is no failure. The processes that it has started are stopped with it."""
+    every_s: float | None = None
+    """If it `runs_once`, the time from its end to another run."""
     watchdog_s: float | None = None
     """Once it has said that it is ready, it is killed if it shows no progress for this long."""
     start_s: float = math.inf
@@ -89,7 +100,7 @@ class _Watch:
         self.reader, self.writer = os.pipe()
         os.set_blocking(self.reader, False)
         os.set_blocking(self.writer, False)
-        self.is_ready = self.is_hung = False
+        self.is_ready = self.is_hung = self.wants_upgrade = False
         self.reason = ""
         self._stall: Stall | None = None
 
@@ -102,6 +113,7 @@ class _Watch:
         for line in sent.decode(errors="replace").splitlines():
             self.is_ready |= line == "READY=1"
             self.is_hung |= line == "WATCHDOG=trigger"
+            self.wants_upgrade |= line == UPGRADE
             if line.startswith(_FAILED):
                 self.reason = line.removeprefix(_FAILED)[:MAX_REASON_CHARS]
         return True
@@ -144,12 +156,16 @@ def external(*words: str) -> Callable[[], int]:
 
 
 class Supervisor:
-    """A context manager that handles signals, and stops its programs at the end of the block."""
+    """A context manager that handles signals, and stops its programs at the end of the block.
 
-    def __init__(self) -> None:
+    It shows its own progress to a `manager`.
+    """
+
+    def __init__(self, manager: ServiceManager | None = None) -> None:
+        self._manager: Final = manager or ServiceManager({})
         self._programs: Final[list[Program]] = []
         self._is_stopping = False
-        self._is_woken = False
+        self.is_upgrading = False
         self._woken, self._waker = socket.socketpair()
         self._handlers: dict[int, Any] = {}
         self._look_at = 0.0
@@ -166,6 +182,7 @@ class Supervisor:
         return self
 
     def __exit__(self, sort: type[BaseException] | None, *_: object) -> bool:
+        self._manager.tell("STOPPING=1")
         self.stop(list(self._programs))
         signal.set_wakeup_fd(-1)
         for number, handler in self._handlers.items():
@@ -180,10 +197,14 @@ class Supervisor:
         self._fork(program)
         return program
 
-    def stop(self, programs: Sequence[Program]) -> None:
-        """Stop programs for good, the higher stages first."""
-        for stage in sorted({program.stage for program in programs}, reverse=True):
-            self._stop([program for program in programs if program.stage == stage])
+    def stop(self, programs: Sequence[Program], number: int = signal.SIGTERM) -> None:
+        """Stop programs for good with a signal, and kill those that take too long."""
+        for sent in (number, signal.SIGKILL):
+            for program in programs:
+                _signal(program, sent)
+            deadline = time.monotonic() + STOP_S
+            while any(program.pid for program in programs) and (left_s := deadline - time.monotonic()) > 0:
+                self._reap(min(left_s, LOOK_S))
         for program in programs:
             self._programs.remove(program)
 
@@ -209,19 +230,20 @@ class Supervisor:
                 return b""
         return received
 
-    def wait_until(self, program: Program, is_ready: Callable[[], bool]) -> None:
+    def wait_until(self, program: Program, is_ready: Callable[[], bool], title: str) -> None:
         """Wait for a program to be ready. Raises CliError if it ends first, or Stopped."""
         while not is_ready():
             self._wait(POLL_S)
             if program.pid is None:
                 code = Exit.USAGE if program.status == Exit.USAGE else Exit.FAILED
-                raise CliError(f"the {program.name} cannot start; see the messages above", code)
+                raise CliError(f"{title} cannot start; see the messages above", code)
 
-    def keep_running(self) -> None:
-        """Restart each program that ends, until SIGUSR1 asks for attention. Raises Stopped."""
-        while not self._is_woken:
-            self._wait(None)
-        self._is_woken = False
+    def keep_running(self, line: socket.socket | None = None, limit_s: float | None = None) -> None:
+        """Restart each program that ends, until a `line` asks for attention or the time is up. Raises Stopped."""
+        lines = [] if line is None else [line]
+        deadline = time.monotonic() + (limit_s or math.inf)
+        while not select.select(lines, [], [], 0)[0] and (left_s := deadline - time.monotonic()) > 0:
+            self._wait(left_s, *lines)
 
     def _tend(self) -> float:
         """Kill the programs that hang, and restart those that have ended. Return the time until this is due again."""
@@ -230,7 +252,7 @@ class Supervisor:
             self._look_at = now + until_next(LOOK_S, now - AFTER_BEAT_S)
             self._kill_hung(now)
         for program in self._programs:
-            if program.pid is None and program.due is None and not program.runs_once:
+            if program.pid is None and program.due is None:
                 self._schedule(program, now)
             elif program.due is not None and program.due <= now:
                 program.restarts += 1
@@ -242,10 +264,14 @@ class Supervisor:
         for program in self._programs:
             if program.pid is not None and program.watch is not None and program.watchdog_s is not None:
                 program.watch.look(program.pid, now, program.watchdog_s, program.start_s)
+                self.is_upgrading |= program.watch.wants_upgrade
                 if program.watch.is_hung:
                     os.kill(program.pid, signal.SIGKILL)
 
     def _schedule(self, program: Program, now: float) -> None:
+        if program.runs_once:
+            program.due = None if program.every_s is None else now + program.every_s
+            return
         is_hung = program.failure == HUNG  # the watchdog has spaced these restarts already
         program.pause_s = 0 if is_hung else next_pause_s(program.pause_s, now - program.started)
         program.due = now + program.pause_s
@@ -256,18 +282,19 @@ class Supervisor:
         self.on_change(self._programs)
 
     def _on_signal(self, number: int, _: object) -> None:
-        self._is_woken |= number == signal.SIGUSR1
-        self._is_stopping |= number not in (signal.SIGCHLD, signal.SIGUSR1)
+        self._is_stopping |= number != signal.SIGCHLD
 
     def _wait(self, timeout_s: float | None, *lines: socket.socket) -> None:
         if not self._is_stopping:
             due_s = self._tend()
             self._reap(due_s if timeout_s is None else min(timeout_s, due_s), *lines)
-        if self._is_stopping:
+        if self._is_stopping or self.is_upgrading:
             raise Stopped
 
     def _reap(self, timeout_s: float, *lines: socket.socket) -> None:
         """Wait for a signal or a line, and note which children have ended. In a container, it collects orphans too."""
+        if self._manager.watchdog_s is not None:
+            self._manager.tell("WATCHDOG=1")
         if self._woken in select.select([self._woken, *lines], [], [], timeout_s)[0]:
             self._woken.recv(4096)
         with suppress(ChildProcessError):
@@ -275,16 +302,6 @@ class Supervisor:
                 for program in self._programs:
                     if program.pid == ended[0]:
                         _note_end(program, os.waitstatus_to_exitcode(ended[1]))
-
-    def _stop(self, programs: Sequence[Program]) -> None:
-        for number in (signal.SIGTERM, signal.SIGKILL):
-            for program in programs:
-                if program.pid is not None:
-                    os.kill(program.pid, number)
-                    os.kill(program.pid, signal.SIGCONT)
-            deadline = time.monotonic() + STOP_S
-            while any(program.pid for program in programs) and (left_s := deadline - time.monotonic()) > 0:
-                self._reap(left_s)
 
     def _fork(self, program: Program) -> None:
         sys.stdout.flush()
@@ -308,18 +325,7 @@ class Supervisor:
             signal.set_wakeup_fd(-1)
             for number in self._handlers:
                 signal.signal(number, signal.SIG_DFL)
-            self._woken.close()
-            self._waker.close()
-            self._hand_over_pipe(program)
-            os.setsid()
-            with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
-                os.dup2(nothing.fileno(), 0)
-                if not program.prints:
-                    os.dup2(nothing.fileno(), 1)
-            if sys.platform == "linux":
-                libc = ctypes.CDLL(None)
-                libc.prctl(_PR_SET_NAME, program.name.encode(), 0, 0, 0)
-                libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM), 0, 0, 0)
+            _detach(program)
             signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
             if os.getppid() == parent:
                 code = program.main()
@@ -329,17 +335,37 @@ class Supervisor:
         finally:
             os._exit(code)
 
-    def _hand_over_pipe(self, program: Program) -> None:
-        """Leave a child with only the end of its own pipe, and name that in its environment."""
-        for other in self._programs:
-            if other.watch is not None:
-                os.close(other.watch.reader)
-                if other is not program:
-                    os.close(other.watch.writer)
-        if program.watch is not None and program.watchdog_s is not None:
-            os.environ[PIPE_VARIABLE] = str(program.watch.writer)
-            os.environ["WATCHDOG_USEC"] = str(int(program.watchdog_s * 1e6))
-            os.environ["WATCHDOG_PID"] = str(os.getpid())
+
+def _detach(program: Program) -> None:
+    """Leave a child with its own session, user and log, and without the descriptors that the parent has for others."""
+    kept = list(program.descriptors)
+    if program.watch is not None and program.watchdog_s is not None:
+        kept.append(program.watch.writer)
+        os.environ[PIPE_VARIABLE] = str(program.watch.writer)
+        os.environ["WATCHDOG_USEC"] = str(int(program.watchdog_s * 1e6))
+        os.environ["WATCHDOG_PID"] = str(os.getpid())
+    for below, above in pairwise([2, *sorted(kept), os.sysconf("SC_OPEN_MAX")]):
+        os.closerange(below + 1, above)
+    os.setsid()
+    with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
+        os.dup2(nothing.fileno(), 0)
+        if not program.prints:
+            os.dup2(nothing.fileno(), 1)
+    program.prepare()
+    if sys.platform == "linux":
+        Prctl.SET_NAME(program.name.encode())
+        Prctl.SET_PDEATHSIG(signal.SIGTERM)  # a change of user would undo this
+    if program.log_name:
+        journal.continue_as(program.log_name)
+
+
+def _signal(program: Program, number: int) -> None:
+    if program.pid is not None:
+        os.kill(program.pid, number)
+        os.kill(program.pid, signal.SIGCONT)
+        if program.runs_once:
+            with suppress(OSError):  # it has no session yet
+                os.killpg(program.pid, number)
 
 
 def _note_end(program: Program, status: int) -> None:

@@ -1,13 +1,12 @@
 """Lets a house take over the services that ``install`` commands have put on its host.
 
-Their data stays where it is, and their units keep their names. After each step, every service runs, in its old form or
-in its new one:
+Their data stays where it is. The steps are:
 
 1. Nothing changes until the house has been checked against the node's tree.
 2. The house's files get the node's name and the services' options.
 3. An open cluster is secured, but still admits the old services, which have no keys.
-4. The node restarts as the house's, and the house is applied.
-5. The other services restart as the house's.
+4. The house's service starts, and replaces the others.
+5. The house is applied.
 6. A cluster that was open is locked.
 
 From step 3 on, a file in the node's folder marks the takeover as unfinished, so that the next run repeats the rest.
@@ -48,7 +47,6 @@ from kvnode.service import install as service
 from kvnode.service.install import Places
 from kvnode.service.installation import Installation
 from kvnode.service.installed_unit import typed
-from kvnode.service.unit import Unit
 
 UNFINISHED: Final = "takeover"
 _WAS_OPEN: Final = b"the cluster was open\n"
@@ -144,7 +142,8 @@ class Takeover:
         house = compile_house(merge(texts))
         founding.read_secrets(self._folder, house)
         if start and not is_served(self.layout.socket):
-            service.run([self.layout.places.systemctl("start", Unit(self.layout.name, ()).file_name)])
+            node = next(unit for unit in self._installation.nodes if unit.node == self.layout.name)
+            service.run([self.layout.places.systemctl("start", node.name)])
         if is_served(self.layout.socket):
             asyncio.run(self._check(house))
         else:
@@ -188,10 +187,11 @@ class Takeover:
         house = applying.load(self._folder)
         async with session_on(self.layout) as link:
             tree = await read_tree(link, house.entries)
-            if is_admin() and (tree.record is None or self._mark.read_bytes() == _WAS_OPEN):
+            if is_admin():
                 admin = Admin(link, load_admin())
                 async with admin.turn():
                     await founding.add_owner(admin)
+            if is_admin() and (tree.record is None or self._mark.read_bytes() == _WAS_OPEN):
                 await start_if_asked(link, house, self._folder)
                 plan = applying.make_plan(house, await read_tree(link, house.entries))
                 applying.refuse_drift(plan)

@@ -19,7 +19,10 @@ from kvagents.framework.running.server import Launch
 from kvhouse.host.hosts import Layout
 from kvhouse.host.lineup import Nightly, Watched
 from kvhouse.upkeep.health import HealthReporter
+from kvhouse.upkeep.nightly import LOOK_S, Backups, look_at_keys
+from kvhouse.upkeep.processes import Upkeep
 from kvnode.client import connect
+from kvnode.data.clock import SYSTEM
 from kvnode.data.system.user_folders import NODE_VARIABLE
 from kvnode.security.identity import KEY
 
@@ -30,12 +33,20 @@ FIRST_BACKUP_S: Final = 60.0
 async def _serve(folder: str = "") -> None:
     layout = Layout.of(os.environ[NODE_VARIABLE], os.environ)
     nightly = Nightly(folder or str(layout.backups), is_default=not folder, key=str(layout.data / KEY))
-    watched = Watched(layout.name, processes={}, shared=[], nightly=nightly)
-    async with connect(f"unix:{layout.socket}", author="kv backup", patient=True) as client:
-        reporter = HealthReporter(client, str(layout.socket), watched)
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(report_health, client)
-            await reporter.run(FIRST_BACKUP_S)
+    watched = Watched(layout.name, processes={}, shared=[])
+    state = Upkeep()
+    backups = Backups(layout.name, str(layout.socket), nightly, state)
+    connecting = connect(f"unix:{layout.socket}", author="kv backup", patient=True)
+    async with connecting as client, anyio.create_task_group() as tasks:
+        tasks.start_soon(report_health, client)
+        tasks.start_soon(HealthReporter(client, str(layout.socket), watched, lambda: state).run)
+        look_at_keys(state)
+        await backups.look()
+        await anyio.sleep(FIRST_BACKUP_S)
+        while True:
+            look_at_keys(state)
+            await backups.back_up_if_due(SYSTEM.now().astimezone())
+            await anyio.sleep(LOOK_S)
 
 
 if __name__ == "__main__":

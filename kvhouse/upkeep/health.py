@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import logging
-import os
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 import anyio
@@ -14,22 +13,17 @@ import msgspec
 from kvhouse.host.lineup import ADDRESS, BROKER, NODE, SHARED, Watched
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.loss_watch import LossWatch
-from kvhouse.upkeep.nightly import Backups
-from kvhouse.upkeep.processes import GUESTS, SETTLED_S, SUPERVISED, Process
-from kvhouse.upkeep.services import Services
+from kvhouse.upkeep.processes import GUESTS, SETTLED_S, SUPERVISED, Process, Upkeep
 from kvhouse.upkeep.shared_logins import share_logins
-from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.client.metering import METERED_REPORT_S, Metering
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
 from kvnode.data.system.versions import version_on_disk
-from kvnode.model.health import HEALTH, PROGRAM_FAILED, REPORT_EVERY_S, BackupHealth, HostHealth, ProgramHealth
+from kvnode.model.health import HEALTH, PROGRAM_FAILED, REPORT_EVERY_S, HostHealth, ProgramHealth
 
 LOOK_S: Final = 2.0
-LOOK_AT_SERVICES_S: Final = 1.0
-"""systemd shows why a service has failed only until it restarts it, two seconds later."""
 _BACKUP: Final = Path(("backup",))
 _LOGINS: Final = "logins"
 _CODES: Final = {_BACKUP[0]: "backup_failed", _LOGINS: "config"}
@@ -84,20 +78,17 @@ class Relapses:
 
 
 class HealthReporter:
-    """Reports on the host whose node has this `socket`."""
+    """Reports on the host whose node has this `socket`. `upkeep` returns the state of its backups and keys."""
 
-    def __init__(self, client: Client, socket: str, watched: Watched) -> None:
+    def __init__(self, client: Client, socket: str, watched: Watched, upkeep: Callable[[], Upkeep] = Upkeep) -> None:
         self._client: Final = client
         self._socket: Final = socket
         self._watched: Final = watched
-        self._services: Final = Services(watched.systemctl, watched.units) if watched.units else None
+        self._upkeep: Final = upkeep
         self._book: Final = ErrorBook(Path(("host", watched.host)))
-        self._backups: Final = Backups(watched.host, socket, watched.nightly) if watched.nightly else None
         self._losses: Final = LossWatch(client, socket, watched.host)
         self._unshared: dict[str, str] = {}
         """The error of each login file that cannot be shared."""
-        self._admin_key: Final = admin_folder() / "key.pem"
-        self._code: Final = admin_folder() / RECOVERY_FILE
         self._written: HostHealth | None = None
         self._written_at = 0.0
         """By the wall clock, which readers use to tell whether the report is overdue."""
@@ -105,11 +96,9 @@ class HealthReporter:
         self._every_s = REPORT_EVERY_S
         self._relapses: Final = Relapses()
 
-    async def run(self, first_backup_s: float | None = None) -> None:
-        """Report, and make the nightly backups, until cancelled."""
+    async def run(self) -> None:
+        """Report until cancelled."""
         async with anyio.create_task_group() as tasks:
-            if self._backups is not None:
-                tasks.start_soon(self._backups.run, first_backup_s)
             if self._watched.is_one_of_several:
                 tasks.start_soon(self._losses.run)
                 tasks.start_soon(self._share_logins)
@@ -132,7 +121,7 @@ class HealthReporter:
                     await self._losses.recall()
                 while True:
                     await self._report()
-                    await anyio.sleep(until_next(LOOK_S if self._services is None else LOOK_AT_SERVICES_S))
+                    await anyio.sleep(until_next(LOOK_S))
             except (KvError, OSError) as error:
                 log.debug("cannot report the health of this host: %s", error)
                 await anyio.sleep(LOOK_S)
@@ -145,12 +134,11 @@ class HealthReporter:
         self._book.compare(stored)
 
     async def _report(self) -> None:
-        running = processes.load(self._socket, SUPERVISED) if self._services is None else await self._services.look()
+        running = processes.load(self._socket, SUPERVISED)
         now = time.monotonic()
         programs, problems = judge(self._watched, running, processes.load(self._socket, GUESTS), now)
         programs = self._relapses.mark(programs, now)
-        backup = None if self._backups is None else self._backups.health
-        found = self._describe(programs, backup)
+        found = self._describe(programs, self._upkeep())
         wall = SYSTEM.wall()
         if found == self._written and 0 <= wall - self._written_at < self._every_s:
             return
@@ -159,8 +147,8 @@ class HealthReporter:
         self._every_s = METERED_REPORT_S if self._metering.covers(place) else REPORT_EVERY_S
         report = msgspec.structs.replace(found, seen=wall, installed=version_on_disk(), every=self._every_s)
         errors = {Path(name.split("/")): message for name, message in problems.items()}
-        if backup is not None and backup.problem:
-            errors[_BACKUP] = backup.problem
+        if found.backup is not None and found.backup.problem:
+            errors[_BACKUP] = found.backup.problem
         errors |= {Path((_LOGINS, option)): message for option, message in self._unshared.items()}
         self._keep_errors(errors)
         changed = {self._book.place(path): value for path, value in self._book.take_changed().items()}
@@ -170,18 +158,18 @@ class HealthReporter:
         self._written = found
         self._written_at = wall
 
-    def _describe(self, programs: dict[str, ProgramHealth], backup: BackupHealth | None) -> HostHealth:
+    def _describe(self, programs: dict[str, ProgramHealth], upkeep: Upkeep) -> HostHealth:
         """Return the report without the fields that are filled in only when it is written."""
         return HostHealth(
             seen=0,
             installed="",
             programs=programs,
-            backup=backup,
+            backup=upkeep.backup,
             gateways=self._losses.gateways,
             losses=self._losses.losses,
             lacking=tuple(self._watched.missing),
-            has_admin_key=os.path.exists(self._admin_key),
-            has_recovery_code=os.path.exists(self._code),
+            has_admin_key=upkeep.has_admin_key,
+            has_recovery_code=upkeep.has_recovery_code,
         )
 
     def _keep_errors(self, problems: Mapping[Path, str]) -> None:

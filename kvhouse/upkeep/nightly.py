@@ -1,4 +1,7 @@
-"""Backs a host up each night, and keeps the last few files."""
+"""Backs a host up each night, and keeps the last few files.
+
+That takes every key of the host, so in a house it is the work of a short-lived process, the *upkeep*.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +13,19 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, time, timedelta
 from pathlib import Path as FilePath
+from time import monotonic
 from typing import Final, TypeVar, TypeVarTuple
 
 import anyio
 import anyio.to_thread
 
-from kvhouse.host.lineup import Nightly
+from kvhouse.host.lineup import Lineup, Nightly
+from kvhouse.upkeep import processes
+from kvhouse.upkeep.processes import Upkeep
+from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 from kvnode.data.clock import SYSTEM
 from kvnode.model.health import BackupHealth
+from kvnode.security.identity import KEY
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -42,42 +50,56 @@ def is_due(last: datetime, now: datetime, *, weekly: bool) -> bool:
     return last < night - timedelta(days=6 if weekly else 0) or last > now + timedelta(days=1)
 
 
-class Backups:
-    """The nightly backups of `host`, whose node has this `socket`. `health` is None until the folder has been seen."""
+def take_turn(lineup: Lineup, first_backup_at: float) -> None:
+    """Do the upkeep of a house once, and leave its state for the watcher and for the next turn."""
+    state = processes.load_upkeep(lineup.socket)
+    look_at_keys(state)
+    processes.save(lineup.socket, processes.UPKEEP, state)
+    if lineup.nightly is not None:
+        backups = Backups(lineup.host, lineup.socket, lineup.nightly, state)
+        if monotonic() < first_backup_at:
+            anyio.run(backups.look)
+        else:
+            anyio.run(backups.back_up_if_due, SYSTEM.now().astimezone())
+        processes.save(lineup.socket, processes.UPKEEP, state)
 
-    def __init__(self, host: str, socket: str, nightly: Nightly) -> None:
+
+def look_at_keys(state: Upkeep) -> None:
+    """Note whether the admin key and the recovery code are on this host."""
+    state.has_admin_key = os.path.exists(admin_folder() / KEY)
+    state.has_recovery_code = os.path.exists(admin_folder() / RECOVERY_FILE)
+
+
+class Backups:
+    """The nightly backups of `host`, whose node has this `socket`. Their results go into `state`.
+
+    The folder may be on a server that hangs, so only threads touch it.
+    """
+
+    def __init__(self, host: str, socket: str, nightly: Nightly, state: Upkeep) -> None:
         self._host: Final = host
         self._socket: Final = socket
         self._nightly: Final = nightly
         self._folder: Final = FilePath(nightly.folder)
-        self._failure = ""
-        self._retry_at = 0.0
-        self.health: BackupHealth | None = None
-
-    async def run(self, first_s: float | None = None) -> None:
-        """Make backups until cancelled. The folder may be on a server that hangs, so only threads touch it."""
-        await self._look()
-        await anyio.sleep(LOOK_S if first_s is None else first_s)
-        while True:
-            await self.back_up_if_due(SYSTEM.now().astimezone())
-            await anyio.sleep(LOOK_S)
+        self._state: Final = state
 
     async def back_up_if_due(self, now: datetime) -> None:
-        """Make a backup if one is due, and bring `health` up to date."""
+        """Make a backup if one is due, and look at the folder."""
         target = self._folder / f"{self._host}-{now:%Y-%m-%d}.tar"
         try:
             with anyio.fail_after(LONGEST_S):
-                if anyio.current_time() >= self._retry_at and await _in_thread(self._prepare, now):
+                if monotonic() >= self._state.retry_at and await _in_thread(self._prepare, now):
                     await self._write(target)
                     await _in_thread(self._prune, target)
-                    self._failure = ""
+                    self._state.failure = ""
         except OSError as error:
-            self._failure = error.strerror or str(error) or "it took too long"
-            self._retry_at = anyio.current_time() + RETRY_S
-        await self._look()
+            self._state.failure = error.strerror or str(error) or "it took too long"
+            self._state.retry_at = monotonic() + RETRY_S
+        await self.look()
 
-    async def _look(self) -> None:
-        self.health = await _in_thread(self._health)
+    async def look(self) -> None:
+        """Find out how the backups are doing."""
+        self._state.backup = await _in_thread(self._health)
 
     def _health(self) -> BackupHealth:
         folder, start = str(self._folder), f"{self._host} cannot back itself up to {self._folder}"
@@ -85,7 +107,7 @@ class Backups:
             if not self._nightly.is_default and not self._folder.is_dir():
                 return BackupHealth(folder, problem=f"{start}: there is no such folder; create or mount it")
             last = max((file.stat().st_mtime for file in self._files()), default=0.0)
-            problem = f"{start}: {self._failure}" if self._failure else ""
+            problem = f"{start}: {self._state.failure}" if self._state.failure else ""
             return BackupHealth(folder, last, self._is_beside_data(), problem)
         except OSError as error:
             return BackupHealth(folder, problem=f"{start}: {error.strerror}")

@@ -17,7 +17,11 @@ import kvnode
 from kvnode.data.system.user_folders import containers_link
 from kvnode.service.errors import REFUSED
 
-_SYSTEM_NODES: Final = ("etc/systemd/system/kvnode-*.service", "run/kvnode/*.sock")
+_SYSTEM_NODES: Final = (
+    "etc/systemd/system/kvnode-*.service",
+    "etc/systemd/system/kvhouse-*.service",
+    "run/kvnode/*.sock",
+)
 
 
 def return_to_owner(compose_folder: str | None) -> None:

@@ -62,7 +62,5 @@ def _agents(membership: Membership) -> set[str]:
 
 
 def _make_folder(folder: Path) -> None:
-    """A service sees the folder of its socket through a mount, as another user."""
-    if not folder.is_dir():
-        folder.mkdir(exist_ok=True)
-        folder.chmod(0o755)
+    """The supervisor of a house opens the folder to the one user that may use the socket."""
+    folder.mkdir(mode=0o700, exist_ok=True)

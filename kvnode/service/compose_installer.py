@@ -21,7 +21,7 @@ from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installed_unit import InstalledUnit, typed
 from kvnode.service.installer import Installer, Mismatch, Service
-from kvnode.service.local_servers import how_to_outlast
+from kvnode.service.local_servers import DOCKER, StopGuard
 from kvnode.service.needs import DeviceFile, Need, ProgramNeeds
 from kvnode.service.systemd_installer import SystemdInstaller
 from kvnode.service.unit import DEVICES, Unit
@@ -172,7 +172,7 @@ class ComposeInstaller(Installer):
         """Plan the command of an agent or a server."""
         devices = _by_class(service.device_files)
         command = (_file_of(self.places, service.unit), compose.command_text(service.words, devices))
-        ordering = how_to_outlast(servers_of(service.kind) if service.name else (), "docker")
+        ordering = StopGuard(service.folder, servers_of(service.kind) if service.name else ()).how_to_install(DOCKER)
         return ContainerPlan([command], self._commands(start=start), [*hints, *ordering], service.folder, devices)
 
     def _commands(self, *, start: bool) -> list[list[str]]:

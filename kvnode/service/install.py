@@ -6,22 +6,26 @@ then applied.
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvnode.data.system.user_folders import NODE_VARIABLE, SANDBOX, config_home, sandbox, state_home
 from kvnode.service.errors import NOT_FOUND, REFUSED, USAGE, ServiceError
-from kvnode.service.unit import AGENT_STATE, HOMES, HOUSE_MARK, PROGRAM_START_S, STATE
+from kvnode.service.unit import AGENT_STATE, HOMES, HOUSE_MARK, PROGRAM_START_S, STATE, AgentUnit, Unit
 from kvnode.service.whereabouts import barrier, code, source, sudo
 
 SYSTEM_UNITS: Final = FilePath("/etc/systemd/system")
 SYSTEM_CONFIGS: Final = FilePath("/etc/kvnode")
 RUNNING: Final = FilePath("/run/systemd/system")
+PROGRAMS_SUFFIX: Final = ".programs.json"
+"""The file among the configurations in which the service of a house lists its programs."""
 SYSTEMCTL_TIMEOUT_S: Final = 2.0 * PROGRAM_START_S
 
 
@@ -67,9 +71,14 @@ class Places:
             self.agents.chmod(0o755)
 
     def house_units(self) -> list[FilePath]:
-        """Return the units that ``kv up --install`` has written, the node's last."""
+        """Return the units that ``kv up --install`` has written. Release 1.0.0 wrote one for each program."""
         files = (file for file in sorted(self.units.glob("kv*.service")) if file.is_file() and os.access(file, os.R_OK))
         return [file for file in files if file.read_bytes().startswith(HOUSE_MARK.encode())]
+
+    def orphaned_drop_ins(self) -> list[FilePath]:
+        """Return the drop-ins for nodes and agents whose units are gone."""
+        files = (file for kind in ("kvnode", "kvagent") for file in self.units.glob(f"{kind}-*.service.d/*.conf"))
+        return sorted(file for file in files if not file.parent.with_suffix("").exists())
 
     def systemctl(self, *words: str) -> list[str]:
         """Return a systemctl command for the matching service manager."""
@@ -118,10 +127,20 @@ def check_readable(config: FilePath | None) -> None:
 
 
 def refuse_on_house(places: Places, instead: str, unit: str | None = None) -> None:
-    """Raise ServiceError if a house is installed, or with `unit` if it has that one. It would undo any change."""
-    owned = [file.name for file in places.house_units()]
-    if owned and (unit is None or unit in owned):
+    """Raise ServiceError if a house is installed, or with `unit` if it runs that program. It would undo any change."""
+    if places.house_units() and (unit is None or unit in _units_of_programs(places)):
         raise ServiceError(f"the services of this host belong to a house; instead, {instead}", REFUSED)
+
+
+def _units_of_programs(places: Places) -> set[str]:
+    """Return the units that the programs of the installed house would have outside it."""
+    units = {AgentUnit(server, "", ()).file_name for server in ("mqtt", "web")}
+    for file in places.configs.glob(f"*{PROGRAMS_SUFFIX}"):
+        with suppress(OSError, ValueError):
+            lineup = json.loads(file.read_bytes())
+            units.add(Unit(lineup["host"], ()).file_name)
+            units |= {AgentUnit(one["kind"], one["name"], ()).file_name for one in lineup["programs"].values()}
+    return units
 
 
 def refuse_in_sandbox() -> None:

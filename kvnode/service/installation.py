@@ -12,7 +12,7 @@ from pathlib import Path
 
 from kvnode.service import compose
 from kvnode.service.install import Places
-from kvnode.service.installed_unit import InstalledUnit, typed, typed_systemctl
+from kvnode.service.installed_unit import InstalledUnit, typed
 from kvnode.service.installer import Installer
 from kvnode.service.systemd_installer import SystemdInstaller
 
@@ -47,8 +47,8 @@ class Installation:
 
     @property
     def nodes(self) -> list[InstalledUnit]:
-        """The services of its nodes."""
-        return [unit for unit in self.units if unit.node]
+        """The services of its nodes. That of a house comes last, and replaces another one of its node."""
+        return list({unit.node: unit for unit in self.units if unit.node}.values())
 
     @property
     def outside_house(self) -> list[InstalledUnit]:
@@ -62,20 +62,20 @@ class Installation:
 
     @property
     def house_folder(self) -> str | None:
-        """The folder of the house that its steward follows."""
-        return next((unit.arguments()[1] for unit in self._stewards()), None)
+        """The folder of the house that it runs."""
+        return next((unit.arguments()[1] for unit in self._houses()), None)
 
-    def _stewards(self) -> list[InstalledUnit]:
+    def _houses(self) -> list[InstalledUnit]:
         return [unit for unit in self.units if unit.arguments()[:1] == ["up"]]
 
     def commands(self) -> list[list[str]]:
         """Return the arguments of the ``kv`` commands that install it again."""
-        return [words for unit in (*self._stewards(), *self.outside_house) if (words := unit.install_words())]
+        return [words for unit in (*self._houses(), *self.outside_house) if (words := unit.install_words())]
 
     def how_to_start(self) -> str | None:
         """Return the command that starts its node, or None if it has none."""
-        for steward in self._stewards():
-            return typed(self.places, *steward.install_words())
+        for house in self._houses():
+            return typed(self.places, *house.install_words())
         return self.installer.how_to_start()
 
     def how_to_join(self, host: str, invitation: str) -> str:
@@ -87,11 +87,9 @@ class Installation:
 
     def how_to_run(self, kind: str, name: str) -> str:
         """Return the command that gets an agent running."""
-        for unit in self.units:
+        for unit in self.outside_house:
             if unit.arguments()[:4] == ["agent", "run", kind, name]:
-                return (
-                    typed_systemctl(self.places, "restart", unit.name) if unit.is_of_house else unit.install_command()
-                )
+                return unit.install_command()
         if self.house_folder is not None:
             return " && ".join(typed(self.places, verb, self.house_folder) for verb in ("export", "apply"))
         return self.installer.how_to_add(kind, name)

@@ -55,7 +55,8 @@ class InstalledUnit:
     @property
     def node(self) -> str:
         """The name of its node, if it runs one."""
-        return self.name.removeprefix("kvnode-").removesuffix(".service") if self.name.startswith("kvnode-") else ""
+        prefix, _, name = self.name.removesuffix(".service").partition("-")
+        return name if prefix in ("kvnode", "kvhouse") else ""
 
     def values(self, key: str) -> list[str]:
         """Return the words of a setting. As in systemd, its lines add up, and an empty one starts afresh."""
@@ -95,7 +96,8 @@ class InstalledUnit:
             words = words[:-2]
         match words:
             case ["up", *_]:
-                return [word for word in words if word not in ("--follow", "--system")]
+                kept = [word for word in words if word not in ("--service", "--follow", "--install", "--system")]
+                return [*kept, "--install"]
             case [program, "run" | "serve", *options] | [program, *options]:
                 return [program, "install", *options, *(["--user"] if self.places.user else [])]
         return []
@@ -103,7 +105,9 @@ class InstalledUnit:
     def install_command(self) -> str:
         """Return the command that writes it anew, and restarts it."""
         command = typed(self.places, *self.install_words())
-        return f"{command} && {typed_systemctl(self.places, 'restart', self.name)}" if self.node else command
+        if self.node and not self.is_of_house:
+            return f"{command} && {typed_systemctl(self.places, 'restart', self.name)}"
+        return command
 
     def program(self, label: str, needs: Sequence[Need], folder: Path) -> ProgramNeeds:
         """Describe its program, which owns `folder`."""

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from typing import Final
 
 PIPE_VARIABLE: Final = "KV_NOTIFY_FD"
-_RUNNING: Final = "kvnode "
 
 _log: Final = logging.getLogger(__name__)
 
@@ -41,16 +40,6 @@ class ServiceManager:
                     sender.sendto(message, self._address)
         except OSError as err:
             _log.debug("cannot notify the service manager", extra={"why": str(err)})
-
-
-def running_status(version: str) -> str:
-    """Return the state by which a program says which release it runs."""
-    return f"STATUS={_RUNNING}{version}"
-
-
-def version_in(status: str) -> str:
-    """Return the release in a program's status. It is empty for any other status, such as the cause of a failure."""
-    return status.removeprefix(_RUNNING) if status.startswith(_RUNNING) else ""
 
 
 def _socket_address(text: str) -> str | None:

@@ -22,10 +22,3 @@ class Stage(IntEnum):
         if name:
             return cls.RULES if kind == FIRST_TO_STOP else cls.AGENT
         return cls.NODE if kind == "node" else cls.SERVER
-
-    @classmethod
-    def of_unit(cls, unit: str) -> Stage:
-        """Return the stage of a service such as ``kvagent-knx-house.service``."""
-        prefix, _, folder = unit.removesuffix(".service").partition("-")
-        kind, _, name = folder.partition("-")
-        return cls.NODE if prefix == "kvnode" else cls.of(kind, name)

@@ -15,7 +15,7 @@ from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, is_below_home
 from kvnode.service.installed_unit import InstalledUnit, typed, typed_systemctl
 from kvnode.service.installer import Installer, Service
-from kvnode.service.local_servers import how_to_outlast
+from kvnode.service.local_servers import StopGuard, in_user_session
 from kvnode.service.unit import AgentUnit, Unit
 from kvnode.service.whereabouts import code, sudo
 
@@ -67,6 +67,8 @@ class SystemdInstaller(Installer):
         command = _kv(*service.words)
         if self.places.user or service.needs_data:
             command += ["--data", str(self.places.agents / service.folder)]
+        servers = servers_of(service.kind) if service.name else []
+        guard = StopGuard(service.folder, servers)
         unit = AgentUnit(
             service.kind,
             service.name,
@@ -76,11 +78,11 @@ class SystemdInstaller(Installer):
             devices=service.devices,
             groups=_groups(),
             by=service.by,
-            servers=servers_of(service.kind) if service.name else (),
+            after_start=guard.command(service.unit) if servers else (),
         )
         if self.places.user:
             hints = ["loginctl enable-linger: lets it run while you are not logged in", *hints]
-            hints += how_to_outlast(unit.servers, "user@")
+            hints += guard.how_to_install(in_user_session())
         return self._plan(unit, hints, start=start, restart=True)
 
     def _plan(self, unit: Unit | AgentUnit, hints: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:

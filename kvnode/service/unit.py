@@ -1,16 +1,19 @@
-"""The systemd units of nodes and agents, as text (systemd.service(5), systemd.exec(5)). Pure.
+"""The systemd units of nodes, agents and houses, as text (systemd.service(5), systemd.exec(5)). Pure.
 
 Agents write their last values when they stop, so they must stop before their node. Neither unit knows the name of the
 other. Instead, all agents run in one slice, and each node is ordered before that slice, which needs no unit file.
 In the same way, the rules have a slice inside that one, and stop before the other agents. As that also makes
 them start later, it does not include the page and the recorder, which no rule needs in order to act.
 Programs that systemd stops at the same time keep the order themselves; see :mod:`kvnode.service.stop_order`.
+
+A house is one unit, whose supervisor gives each program its user; see :mod:`kvhouse.runtime.privileges`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 
 from kvnode.service.stages import FIRST_TO_STOP, Stage
@@ -20,8 +23,10 @@ AGENT_STATE: Final = "/var/lib/kvagents"
 HOMES: Final = ("/home", "/root", "/run/user")
 """The directories that ``ProtectHome=`` hides."""
 HOUSE_MARK: Final = "# Written by `kv up --install`, which also removes it."
-TAKES_TURNS: Final = "# Its rules stop before the other services, and its node after them. It sees to that itself."
-"""Marks the unit of a node that shares its process with rules."""
+HOUSE_PREFIX: Final = "kvhouse-"
+HOUSE_RUNTIME: Final = Path("/run/kvhouse")
+HOST_VIEW: Final = HOUSE_RUNTIME / "private/host"
+"""Where root, and no other user, finds the machine's files from within the sandbox of a house."""
 WATCHDOG_S: Final = 30
 """systemd restarts a node whose driver loop has not run for this long."""
 PROGRAM_WATCHDOG_S: Final = 8
@@ -35,12 +40,9 @@ _MQTT: Final = "mqtt"
 _PAGE: Final = "web"
 _RECORDER: Final = "series"
 _PAGE_WEIGHT: Final = "StartupCPUWeight=10"
-_STEWARD_WEIGHT: Final = "StartupCPUWeight=1"
-"""These yield to the others, whose weight is 100, until the boot ends. The steward competes with all agents as one."""
+"""It yields to the others, whose weight is 100, until the boot ends."""
 
 _SANDBOX: Final = (
-    "CapabilityBoundingSet=",
-    "AmbientCapabilities=",
     "ProtectSystem=strict",
     "PrivateTmp=yes",
     "ProtectControlGroups=yes",
@@ -57,11 +59,23 @@ _SANDBOX: Final = (
 """
 ASKS_CLOCK: Final = "SystemCallFilter=adjtimex clock_adjtime clock_adjtime64"
 """Lets a service ask the kernel whether the clock is synchronised. Without ``CAP_SYS_TIME``, these calls only read."""
-_FOR_ADDRESSES: Final = (
+_UNPRIVILEGED: Final = ("CapabilityBoundingSet=", "AmbientCapabilities=")
+_HOUSE: Final = (
+    "# The supervisor gives each program a user of its own, without these capabilities.",
+    "CapabilityBoundingSet=CAP_SETUID CAP_SETGID CAP_KILL CAP_SYS_CHROOT CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER",
+    "# The holder of the house's address keeps these.",
     "CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW",
-    "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW",
-    "RestrictAddressFamilies=AF_PACKET",
+    f"ReadWritePaths=-{STATE} -{AGENT_STATE}",
+    f"RuntimeDirectory=kvnode {HOUSE_RUNTIME.name}",
+    "RuntimeDirectoryPreserve=yes",
+    "# Folders that separate services have used are links to these.",
+    "TemporaryFileSystem=/var/lib/private:ro",
+    "BindPaths=-/var/lib/private/kvnode -/var/lib/private/kvagents",
+    "# The steward and the backups run as root, and reach the house's folder and the admin key through this.",
+    f"TemporaryFileSystem={HOST_VIEW.parent}:ro,mode=0700",
+    f"BindPaths=/:{HOST_VIEW}",
 )
+_HOUSE_CALLS: Final = ("RestrictAddressFamilies=AF_PACKET", "SystemCallFilter=chroot")
 """systemd merges these with the other lines of the same names."""
 _BOTH: Final = (
     "NoNewPrivileges=yes",
@@ -127,10 +141,6 @@ class Unit:
     homes: bool = False
     devices: Sequence[str] = ()
     groups: Collection[str] = ()
-    of_house: bool = False
-    guests: Sequence[str] = ()
-    """The folders of the agents and servers that run in its process."""
-    servers: Sequence[str] = ()
 
     @property
     def file_name(self) -> str:
@@ -139,20 +149,15 @@ class Unit:
 
     def text(self) -> str:
         """The unit file."""
-        watchdog = _watchdog_lines(SHARED_WATCHDOG_S if self.guests else WATCHDOG_S)
-        lines = (*watchdog, "TimeoutStartSec=infinity", "TimeoutStopSec=30")
+        lines = (*_watchdog_lines(WATCHDOG_S), "TimeoutStartSec=infinity", "TimeoutStopSec=30")
         order = ["# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}"]
-        if any(folder.startswith(f"{FIRST_TO_STOP}-") for folder in self.guests):
-            order = [TAKES_TURNS]
-        own = [*_NODE, *_device_lines(self.devices, self.groups)]
-        for folder in self.guests:
-            own += _own_folder(folder)
+        own = [*_NODE, *_UNPRIVILEGED, *_device_lines(self.devices, self.groups)]
         if self.devices:
             own += [
                 "# Give the node any serial key files that root created.",
                 "ExecStartPre=+/bin/chown -R --reference=%S/private/kvnode %S/private/kvnode",
             ]
-        return _text(self, f"kvnode {self.name}", "kv node", order, lines, own)
+        return _text(self, f"kvnode {self.name}", _origin("kv node"), order, lines, own)
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +166,6 @@ class AgentUnit:
 
     It can open only `devices`, which are keys of :data:`DEVICES`. `groups` lists the groups that exist on the machine.
     `by` is the command that installs it. Without a `name`, it is the only agent of its kind on the machine.
-    `of_house` marks a unit of ``kv up --install``. `mounts` are folders to show to the service, each with its place.
     """
 
     kind: str
@@ -172,12 +176,8 @@ class AgentUnit:
     devices: Sequence[str] = ()
     groups: Collection[str] = ()
     by: str = "kv agent"
-    of_house: bool = False
-    mounts: Sequence[tuple[str, str]] = ()
-    moves_address: bool = False
-    log_format: str = ""
-    servers: Sequence[str] = ()
-    """The units of other programs that must outlast it, such as owserver's. Those that do not exist are ignored."""
+    after_start: Sequence[str] = ()
+    """A command that root runs once the agent has started."""
 
     @property
     def folder(self) -> str:
@@ -197,7 +197,8 @@ class AgentUnit:
             "StateDirectoryMode=0700",
             *_own_folder(self.folder),
             *_device_lines(self.devices, self.groups),
-            *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
+            *_UNPRIVILEGED,
+            *([f"ExecStartPost=-+{command_text(self.after_start)}"] if self.after_start else []),
         )
         is_first = Stage.of(self.kind, self.name) is Stage.RULES
         inner = _agent_slice(FIRST_TO_STOP, user=self.user)
@@ -210,9 +211,47 @@ class AgentUnit:
             "TimeoutStopSec=30",
             f"Slice={inner if is_first else _agent_slice(user=self.user)}",
             *([_PAGE_WEIGHT] if self.kind == _PAGE else []),
-            *([f"Environment={quoted(f'KVNODE_LOG_FORMAT={self.log_format}')}"] if self.log_format else []),
         )
-        return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, order, lines, own)
+        return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), _origin(self.by), order, lines, own)
+
+
+@dataclass(frozen=True, slots=True)
+class HouseUnit:
+    """The service that runs the host `name` of a house. The other fields are as in :class:`Unit`."""
+
+    name: str
+    command: Sequence[str] = ()
+    user: bool = False
+    homes: bool = False
+    environment: Mapping[str, object] = field(default_factory=dict)
+
+    @property
+    def devices(self) -> Sequence[str]:
+        """All classes, because agents come and go while it runs. Their groups decide who may open a device."""
+        return tuple(DEVICES)
+
+    @property
+    def file_name(self) -> str:
+        """The systemd unit name."""
+        return f"{HOUSE_PREFIX}{self.name}.service"
+
+    def text(self) -> str:
+        """The unit file."""
+        lines = (
+            *(f"Environment={quoted(f'{key}={value}')}" for key, value in self.environment.items()),
+            *_watchdog_lines(WATCHDOG_S),
+            "TimeoutStartSec=infinity",
+            "TimeoutStopSec=60",
+            "KillMode=mixed",
+            "# A program that runs out of memory takes no other along.",
+            "OOMPolicy=continue",
+        )
+        own = (*_HOUSE, *_device_lines(self.devices, ()))
+        return _text(self, f"kvnode house {self.name}", HOUSE_MARK, (), lines, own)
+
+
+def _origin(by: str) -> str:
+    return f"# Written by `{by} install`; `{by} uninstall` removes it."
 
 
 def _watchdog_lines(seconds: int) -> tuple[str, ...]:
@@ -227,34 +266,6 @@ def _own_folder(folder: str) -> list[str]:
         "# Give the agent any files that root created, such as a key or secrets.yaml.",
         f"ExecStartPre=+/bin/chown -R --reference=%S/private/{state} %S/private/{state}",
     ]
-
-
-def steward_text(name: str, command: Sequence[str], environment: Mapping[str, object], *, user: bool) -> str:
-    """Return the unit that follows the tree for the host `name`. It writes units, so it has no sandbox."""
-    text = [
-        HOUSE_MARK,
-        "[Unit]",
-        f"Description=kvnode steward of {name}",
-        f"After=kvnode-{name}.service",
-        *(_while_installed(command) if user else ()),
-        "StartLimitIntervalSec=0",
-        "",
-        "[Service]",
-        f"ExecStart={' '.join(map(quoted, command))}",
-        *(f"Environment={quoted(f'{key}={value}')}" for key, value in environment.items()),
-        f"SyslogIdentifier=kvhouse-{name}",
-        "Type=exec",
-        _STEWARD_WEIGHT,
-        "KillMode=mixed",
-        "Restart=always",
-        "RestartSec=10",
-        *(() if user else ("CapabilityBoundingSet=~CAP_SYS_TIME",)),
-        *_BOTH,
-        "",
-        "[Install]",
-        f"WantedBy={'default.target' if user else 'multi-user.target'}",
-    ]
-    return "\n".join(text) + "\n"
 
 
 def _while_installed(command: Sequence[str]) -> tuple[str, ...]:
@@ -282,16 +293,18 @@ def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> l
 
 
 def _text(
-    unit: Unit | AgentUnit, title: str, by: str, order: Sequence[str], lines: Sequence[str], own: Sequence[str]
+    unit: Unit | AgentUnit | HouseUnit,
+    title: str,
+    origin: str,
+    order: Sequence[str],
+    lines: Sequence[str],
+    own: Sequence[str],
 ) -> str:
     """Build a unit file. `order` and `lines` apply to every service, and `own` only to a system service."""
     drivers = [f"modprobe@{module}.service" for key in unit.devices for module in DEVICES[key].modules]
     needs = " ".join(["network-online.target", *drivers])
     system = (*own, *_SANDBOX, f"ProtectHome={'read-only' if unit.homes else 'yes'}")
-    if isinstance(unit, AgentUnit) and unit.moves_address:
-        system += _FOR_ADDRESSES
-    origin = HOUSE_MARK if unit.of_house else f"# Written by `{by} install`; `{by} uninstall` removes it."
-    after_servers = f"After={' '.join(unit.servers)}"
+    is_house = isinstance(unit, HouseUnit)
     text = [
         f"{origin} Put changes in a drop-in:",
         f"# systemctl {'--user ' if unit.user else ''}edit {unit.file_name}",
@@ -299,25 +312,29 @@ def _text(
         f"Description={title}",
         *(_while_installed(unit.command) if unit.user else (f"Wants={needs}", f"After={needs}")),
         *order,
-        *(("# It stops before these, so that its last commands arrive.", after_servers) if unit.servers else ()),
         "StartLimitIntervalSec=0",
         "",
         "[Service]",
-        f"ExecStart={' '.join(map(quoted, unit.command))}",
+        f"ExecStart={command_text(unit.command)}",
         f"SyslogIdentifier={unit.file_name.removesuffix('.service')}",
         *lines,
         "Restart=always",
         "RestartSec=2",
-        "# Restarting does not fix an invalid configuration.",
-        "RestartPreventExitStatus=2",
+        *(() if is_house else ("# Restarting does not fix an invalid configuration.", "RestartPreventExitStatus=2")),
         "",
         *(() if unit.user else system),
         *_BOTH,
+        *(_HOUSE_CALLS if is_house and not unit.user else ()),
         "",
         "[Install]",
         f"WantedBy={'default.target' if unit.user else 'multi-user.target'}",
     ]
     return "\n".join(text) + "\n"
+
+
+def command_text(words: Sequence[str]) -> str:
+    """Return a command line for systemd."""
+    return " ".join(map(quoted, words))
 
 
 def quoted(word: str) -> str:

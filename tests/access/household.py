@@ -271,7 +271,7 @@ def running_household() -> Iterator[Household]:
         )
         (house.folder / "secrets.yaml").touch(0o600)
         house.write(json.dumps({"notify": {server.host: {"token": TOKEN}}}), "secrets.yaml")
-        stack.enter_context(house.up("--compact"))
+        stack.enter_context(house.up())
         household = Household(house, telegram, stack)
         house.write(RULES, "rules.yaml")
         house.apply()

@@ -17,9 +17,9 @@ from kvnode.data.system.time_source import TimeSource
 from kvnode.service import holders, host_checks, install
 from kvnode.service.install import Places
 from kvnode.service.installed_unit import InstalledUnit
-from kvnode.service.local_servers import how_to_outlast
+from kvnode.service.local_servers import DOCKER, StopGuard, ordering_drop_ins
 from kvnode.service.needs import DeviceFile, ListeningPort, PrivateServer, ProgramNeeds, SecretFile, ServiceAccount
-from kvnode.service.unit import AgentUnit, Unit, steward_text
+from kvnode.service.unit import AgentUnit, HouseUnit, Unit
 from kvnode.testing.processes import free_port
 
 OWN_GROUP = 4711
@@ -237,11 +237,12 @@ def test_the_command_that_has_installed_a_unit(runs, installs, tmp_path):
 
 @pytest.mark.parametrize("user", [True, False])
 def test_every_unit_may_ask_about_the_clock_but_not_set_it(user):
-    units = (Unit("a", (), user), AgentUnit("x", "", (), user, moves_address=True))
-    for text in (*(unit.text() for unit in units), steward_text("a", (), {}, user=user)):
+    units = (Unit("a", (), user), AgentUnit("x", "", (), user), HouseUnit("a", (), user))
+    for text in (unit.text() for unit in units):
         assert "\nSystemCallFilter=adjtimex clock_adjtime " in text
         assert "ProtectClock" not in text
-        assert user or "\nCapabilityBoundingSet=\n" in text or "\nCapabilityBoundingSet=~CAP_SYS_TIME\n" in text
+        assert user or "\nCapabilityBoundingSet=" in text
+        assert "CAP_SYS_TIME" not in text
 
 
 @pytest.mark.parametrize(("address", "warnings"), [("127.0.0.1", 0), ("0.0.0.0", 1)])
@@ -252,11 +253,23 @@ def test_a_server_without_logins_must_listen_on_loopback(address, warnings):
     assert all("owserver listens on port" in str(finding) and "close it" in str(finding) for finding in findings)
 
 
-def test_a_container_s_owner_is_told_how_docker_stops_before_an_enabled_server(tmp_path):
+def test_a_container_s_owner_gets_a_guard_that_leaves_docker_s_unit_alone(tmp_path):
     enabled = tmp_path / "units/multi-user.target.wants"
     enabled.mkdir(parents=True)
     (enabled / "owserver.service").touch()
-    [command] = how_to_outlast(servers_of("onewire", "knx", "mqtt"), "docker")
+    assert StopGuard("knx-house", servers_of("knx")).how_to_install(DOCKER) == []
+    guard = StopGuard("onewire-house", servers_of("onewire"))
+    [command] = guard.how_to_install(DOCKER)
     subprocess.run(command.replace("sudo ", "").replace("systemctl", "true"), shell=True, check=True)
-    assert (tmp_path / "units/docker.service.d/after-owserver.conf").read_text() == "[Unit]\nAfter=owserver.service\n"
-    assert how_to_outlast(servers_of("onewire"), "docker") == []
+    assert {file.name for file in enabled.parent.iterdir()} == {enabled.name, "kvstop-onewire-house.service"}
+    lines = (tmp_path / "units" / guard.unit).read_text().splitlines()
+    assert "After=owserver.service basic.target docker.service" in lines
+    assert guard.how_to_install(DOCKER) == []
+
+
+def test_only_the_drop_in_that_an_earlier_release_advised_is_to_be_removed(tmp_path):
+    folder = tmp_path / "units/docker.service.d"
+    folder.mkdir(parents=True)
+    (folder / "after-home-assistant.conf").write_text("[Unit]\nAfter=home-assistant.service\n")
+    (folder / "after-nas.conf").write_text("[Unit]\nAfter=nas.mount\n")
+    assert list(ordering_drop_ins()) == [folder / "after-home-assistant.conf"]

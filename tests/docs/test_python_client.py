@@ -30,7 +30,7 @@ def test_the_guides_to_python_and_to_scripts_work_in_a_house(real_house: RealHou
     variables = {name: value for name, value in real_house.env.items() if name != "KV_NODE"}
     variables |= {"PATH": f"{Path(sys.executable).parent}:{variables['PATH']}", "KV_HELPER": "0"}
     real_house.write("zone: UTC\n")
-    with real_house.up("--compact"):
+    with real_house.up():
         done = subprocess.run([sys.executable, "-c", code], env=variables, capture_output=True, text=True)
         subprocess.run(["sh", "-ec", "\n".join(commands)], cwd=real_house.root, env=variables, input=b"", check=True)
     assert done.stderr == ""

@@ -22,7 +22,7 @@ def planned() -> None:
         attic, cellar = hall.hosts
         for host in hall.hosts:
             (host.card / "house/more.yaml").write_text(json.dumps({"values": MORE_VALUES}))
-        hall.start("--compact")
+        hall.start()
         time.sleep(LAPSE_AFTER.total_seconds())  # the reading is then older than a rule's grace
         for lead in (attic, cellar, attic):
             lead.stop()
@@ -50,10 +50,10 @@ def metered(older: str = "", release: str = "") -> None:
         for host in hall.hosts:
             if host.name == older:
                 host.release = environment_of(Path(release))
-        hall.start("--compact")
+        hall.start()
         attic.stop()
         hall.expect_lead(cabin, [cabin])
-        assert attic.up("--compact"), attic.log
+        assert attic.up(), attic.log
         hall.expect_lead(attic, hall.hosts, 150)
         cabin.plug(False)
         hall.expect_no_change()

@@ -97,7 +97,7 @@ def hang_programs(tour: Tour) -> dict[str, float]:
     """Return the outage that each hung program causes."""
     lead, _ = at_rest(tour)
     outages = {}
-    for program, check in (("broker", "MQTT"), ("web", "tap"), ("rules/house", "KNX")):
+    for program, check in (("web", "tap"), ("knx/house", "KNX")):
         began = time.monotonic()
         hang(lead, program)
         until(tour.checks[check], check)
@@ -114,11 +114,16 @@ def programs(tour: Tour, runs: int) -> None:
     say(f"load {os.getloadavg()[0]:.1f}: hung: {', '.join(medians)}")
     lead, standby = at_rest(tour)
     for _ in range(2):
-        hang(lead, "broker")
-        until(tour.checks["MQTT"], "MQTT")
-    until(lambda: leads(standby), "a takeover from the host whose broker keeps hanging", 15)
+        hang(lead, "knx/house")
+        until(tour.checks["KNX"], "KNX")
+    until(lambda: leads(standby), "a takeover from the host whose driver keeps hanging", 15)
+    until(tour.checks["KNX"], "KNX")
+    say("passed a driver that hangs twice")
+    lead, _ = at_rest(tour)
+    began = time.monotonic()
+    hang(lead, "house")
     until(tour.checks["MQTT"], "MQTT")
-    say("passed a broker that hangs twice")
+    say(f"hung: the shared process {time.monotonic() - began:.1f} s")
 
 
 # -- links -----------------------------------------------------------------------------------------------------

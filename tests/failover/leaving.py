@@ -43,7 +43,7 @@ def delete_founder(hall: Hall) -> None:
 
 def uninstall(host: Host) -> str:
     """There is no systemd here, so the units are only written and deleted."""
-    host.kv("up", "house", "--install", "--user", "--no-start", "--compact")
+    host.kv("up", "house", "--install", "--user", "--no-start")
     return typed(host, "up --uninstall --user")
 
 
@@ -89,7 +89,7 @@ def dead() -> None:
     """The founder is dead, and one host remains. Later, the dead one is repaired."""
     with hall_with({"attic": BROKER, "cellar": {}}) as hall:
         attic, cellar = hall.hosts
-        hall.start("--compact")
+        hall.start()
         attic.power_off()
         hall.expect_no_change()
         until_said(cellar, "doctor", "kv cluster remove attic")
@@ -101,8 +101,8 @@ def dead() -> None:
         say("passed: a dead host has left")
 
         cellar.stop()
-        assert cellar.up("--compact"), cellar.log
-        assert attic.up("--compact"), attic.log
+        assert cellar.up(), cellar.log
+        assert attic.up(), attic.log
         expect_stood_down(hall, attic, cellar)
         expect_content_doctor([cellar])
         assert "attic" not in typed(cellar, "doctor")

@@ -175,7 +175,7 @@ def check(set_up: SetUp, attic: Host, cellar: Host) -> None:
             until(is_settled, foretold[victim.name])
         finally:
             say(f"without {victim.name}, these have stopped: {sorted(seen[-1])}")
-        assert victim.up("--compact"), victim.log
+        assert victim.up(), victim.log
 
     kill(cellar, attic)
     until(lambda: working(programs, page, cellar) == everything, "all after the standby's return")
@@ -195,10 +195,10 @@ def main(set_up: SetUp, folder: Path) -> None:
     only_here = {"passwd": passwords, "broker.pem": Path(Authority(folder).issue("broker")).read_text()}
     attic = Host("attic", ATTIC, folder / "attic", files | only_here)
     cellar = Host("cellar", CELLAR, folder / "cellar", files)
-    assert attic.up("--compact"), attic.log
+    assert attic.up(), attic.log
     attic.kv("cluster", "invite", "cellar", "--file", cellar.card / "invitation")
     try:
-        assert cellar.up("--compact", "--invitation", "invitation"), cellar.log
+        assert cellar.up("--invitation", "invitation"), cellar.log
         if "lead" not in set_up.cellar:
             until(lambda: standing_of(cellar).lead == "attic", "the first host to lead")
         check(set_up, attic, cellar)

@@ -54,15 +54,15 @@ class House:
         self._addresses = addresses
 
     def found(self) -> None:
-        assert self.attic.up("--compact", "--host", "attic"), self.attic.log
+        assert self.attic.up("--host", "attic"), self.attic.log
         invitation = self.cellar.card / "cellar.invitation"
         self.attic.kv("cluster", "invite", "cellar", "--file", invitation)
-        assert self.cellar.up("--compact", "--host", "cellar", "--invitation", invitation), self.cellar.log
+        assert self.cellar.up("--host", "cellar", "--invitation", invitation), self.cellar.log
         self.expect_reunion("the invitation")
 
     def start(self) -> None:
         for host in self.hosts:
-            assert host.up("--compact"), host.log
+            assert host.up(), host.log
 
     def stop(self) -> None:
         for host in self.hosts:

@@ -82,10 +82,10 @@ def main(folder: Path) -> None:
     passwords = {"passwd": password_file({"old": Hash.of(b"secret", bytes(12), 101)})}
     attic = Host("attic", "10.77.0.1", folder / "attic", files | passwords)
     cellar = Host("cellar", "10.77.0.2", folder / "cellar", files)
-    assert attic.up("--compact"), attic.log
+    assert attic.up(), attic.log
     attic.kv("cluster", "invite", "cellar", "--file", cellar.card / "invitation")
     try:
-        assert cellar.up("--compact", "--invitation", "invitation"), cellar.log
+        assert cellar.up("--invitation", "invitation"), cellar.log
         rehearse([attic, cellar])
     finally:
         for host in (attic, cellar):

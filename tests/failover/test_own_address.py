@@ -48,14 +48,14 @@ def kernel(_: Path) -> None:
 def commands(folder: Path) -> None:
     Machine("router", ROUTER)
     attic = Host("attic", ADDRESS, folder, {"house.yaml": f"hosts: {{attic: {{}}}}\naddress: {ADDRESS}\n"})
-    assert not attic.up("--compact")
+    assert not attic.up()
     assert f"attic has {ADDRESS} already" in attic.log
 
     def write(line: str) -> None:
         (attic.card / "house/house.yaml").write_text(f"hosts: {{attic: {{}}}}\n{line}\n")
 
     write("")
-    assert attic.up("--compact"), attic.log
+    assert attic.up(), attic.log
     for taken, owner in ((ADDRESS, "attic"), (DEVICES, "the device 02:00:00:00:00:64")):
         write(f"address: {taken}")
         assert f"{owner} has {taken} already" in said(attic, "apply", "house", "--yes")

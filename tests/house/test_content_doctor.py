@@ -53,7 +53,7 @@ def main(folder: Path) -> None:
     make_switch()
     Machine("router", ROUTER)
     attic = Host("attic", "10.77.0.1", folder / "attic", {"house.yaml": json.dumps(HOUSE)})
-    assert attic.up("--compact"), attic.log
+    assert attic.up(), attic.log
     until(is_served, "the address")
     attic.kv("web", "invite", "ben", "--child")
     token = attic.kv("user", "token", "ben", "tablet", "--clear")

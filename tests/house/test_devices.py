@@ -59,7 +59,7 @@ def zwave_of(house: RealHouse, *, retain: bool) -> ZwaveJsUi:
 def test_a_zigbee_lamp_from_five_commands_to_its_replacement(real_house: RealHouse) -> None:
     house = real_house
     house.init()
-    with house.up("--compact"), zigbee_of(house) as gateway:
+    with house.up(), zigbee_of(house) as gateway:
         house.kv("mqtt", "adopt", "house", "zigbee2mqtt/#", "home", "--auto")
         old, new = gateway.join(LAMP), gateway.join(LAMP, "Spare")
         house.until(f"home.{old.ieee}.light", False)
@@ -129,7 +129,7 @@ def test_zigbee_devices_in_the_files_through_a_restart_a_rename_and_their_remova
 def test_z_wave_devices_are_adopted_switched_and_read(real_house: RealHouse) -> None:
     house, switch = real_house, f"home.nodeid_{SWITCH}.switch"
     house.init()
-    with house.up("--compact"), zwave_of(house, retain=True) as gateway:
+    with house.up(), zwave_of(house, retain=True) as gateway:
         house.kv("mqtt", "adopt", "house", "zwave/#", "home", "--auto")
         house.until(switch, False)
         house.kv("set", switch, "true")
@@ -147,7 +147,7 @@ def test_a_z_wave_switch_gets_its_name_and_is_asked_after_a_restart(real_house: 
     house = real_house
     house.init()
     with ExitStack() as stack:
-        with house.up("--compact"), sync.connect(house.address) as kv:
+        with house.up(), sync.connect(house.address) as kv:
             with zwave_of(house, retain=retain) as gateway:
                 house.kv("mqtt", "adopt", "house", "zwave/#", "home", "--auto")
                 house.until(f"home.nodeid_{SWITCH}.switch", False)
@@ -158,5 +158,5 @@ def test_a_z_wave_switch_gets_its_name_and_is_asked_after_a_restart(real_house: 
             assert f"nodeid_{SWITCH}" not in paths_below(house, "home")
         if not retain:
             gateway.call("flip", SWITCH, True)
-            with house.up("--compact"):
+            with house.up():
                 house.until("home.pump.switch", True)

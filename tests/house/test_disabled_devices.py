@@ -28,7 +28,7 @@ def test_a_disabled_oven_refuses_commands_and_repeats_none(real_house: RealHouse
         house.kv("apply", "--yes")
 
     house.write(NOTE + FAN + OVEN.format("true"))
-    with house.up("--compact"), plugs_at(house) as plugs:
+    with house.up(), plugs_at(house) as plugs:
         plugs.names = {"plug": "oven"}
         house.kv("set", "home.oven", "true")
         house.until("home.oven", True)

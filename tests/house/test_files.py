@@ -16,13 +16,10 @@ from kvhouse.files.documents import parse
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
 from kvhouse.files.schema import house_schema
-from kvhouse.host.hosts import Layout, Settings, lineup
-from kvhouse.host.lineup import Request
 from kvhouse.planning.applying import entry_writes, load, make_plan
 from kvhouse.planning.changes import compare
 from kvhouse.planning.checks import check
 from kvhouse.planning.tree import Tree
-from kvhouse.runtime import units
 from kvhouse.upkeep import archive
 from kvnode.cli.errors import CliError
 from kvnode.client import Del, Reading
@@ -30,7 +27,6 @@ from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 from kvnode.model.applied import differs, hashes_in, record_of
 from kvnode.security.rights import Rights, rules_in
-from kvnode.service.install import Places
 
 FIXTURE = FilePath(__file__).parents[1] / "fixtures/house-1"
 TEXT = (FIXTURE / "house.yaml").read_text(encoding="utf-8")
@@ -175,33 +171,6 @@ def test_a_rename_changes_paths_and_nothing_else() -> None:
     text = "values:\n  home.a: {name: home, knx: {host: home.lan}}\n  homes.b:\n"
     assert Rename(P("home"), P("flat")).file(text) == text.replace("home.a", "flat.a")
     assert parse("", with_keys(text, {(3, "homes.b"): {"id": "x.y"}}))[0]["values"]["homes.b"] == {"id": "x.y"}
-
-
-def test_units_are_written_and_those_no_longer_wanted_removed(tmp_path: FilePath, monkeypatch, capsys) -> None:
-    monkeypatch.setattr("kvnode.service.install.RUNNING", tmp_path / "no-systemd")
-    layout = Layout("attic", Places(False, tmp_path, tmp_path / "etc", FilePath("/var/lib/kvnode")))
-    (tmp_path / "kvagent-mine.service").write_text("# made by hand\n")
-    for text in (TEXT, TEXT.replace("  series: {keep: 400d}\n", "")):
-        house = checked(text).house
-        settings = Settings.of(house, house.hosts["attic"], tmp_path)
-        wanted = units.wanted_units(Request(tmp_path), layout, lineup(settings, layout, settings.agents))
-        capsys.readouterr()
-        units.remove_others(layout.places, wanted)
-        units.install(layout.places, wanted, start=False)
-    assert capsys.readouterr().out == f"removed {tmp_path}/kvagent-series-house.service\n"
-    assert (tmp_path / "kvagent-mine.service").exists()
-    assert "BindReadOnlyPaths=/var/lib/kvnode/attic/sockets/knx-house:" in wanted["kvagent-knx-house.service"]
-
-
-@pytest.mark.parametrize(("compact", "unit"), [(False, "kvagent-knx-house.service"), (True, "kvnode-attic.service")])
-def test_an_agent_stops_before_its_local_server(compact: bool, unit: str, tmp_path: FilePath) -> None:
-    layout = Layout("attic", Places(False, tmp_path, tmp_path / "etc", FilePath("/var/lib/kvnode")))
-    house = checked(TEXT).house
-    settings = Settings.of(house, house.hosts["attic"], tmp_path)
-    programs = lineup(settings, layout, settings.agents, ("node", *settings.agents) if compact else ())
-    wanted = units.wanted_units(Request(tmp_path), layout, programs)
-    after = [name for line in wanted[unit].splitlines() if line.startswith("After=") for name in line[6:].split()]
-    assert "knxd.service" in after
 
 
 def test_a_restore_lets_system_services_reach_their_folders(tmp_path: FilePath, monkeypatch) -> None:

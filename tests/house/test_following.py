@@ -39,11 +39,10 @@ def open_errors(house: RealHouse) -> dict[str, str]:
         return {str(row.path): row.value["message"] for row in client.tree("@.errors") if not row.value["resolved"]}
 
 
-@pytest.mark.parametrize("options", [(), pytest.param(("--compact",), marks=pytest.mark.proof)], ids=str)
-def test_apply_starts_and_stops_agents_and_gives_them_new_secrets(real_house: RealHouse, options) -> None:
+def test_apply_starts_and_stops_agents_and_gives_them_new_secrets(real_house: RealHouse) -> None:
     house = real_house
     house.write(SHED)
-    with house.up(*options), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         house.write(SHED + LAMP + FROST)
         assert "started mqtt/house, rules/house" in house.kv("apply", ".", "--yes", code=None)
         assert client.get("@.sources.home.lamp").value["accepts"] == "level"
@@ -65,7 +64,7 @@ def test_apply_starts_and_stops_agents_and_gives_them_new_secrets(real_house: Re
 def test_what_an_owner_writes_to_the_tree_works_at_once_within_bounds(real_house: RealHouse) -> None:
     house = real_house
     house.write(SHED)
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         house.log_in()
         client.set("home.shed.temp", 1)
         rule = {"in": "home.shed", "while": "temp < 4", "do": {"heater": True}}
@@ -92,7 +91,7 @@ def test_what_an_owner_writes_to_the_tree_works_at_once_within_bounds(real_house
 def test_edits_of_files_and_page_are_merged_written_back_and_survive_a_typo(real_house: RealHouse, has_saved) -> None:
     house, file = real_house, real_house.folder / "house.yaml"
     house.write(SHED + FROST)
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         rule = client.get("agent.rules.house.frost").value
         client.set("agent.rules.house.frost", rule | {"while": "temp < 9"})
         house.kv("undo", "agent.rules.house.frost")
@@ -115,7 +114,7 @@ def test_edits_of_files_and_page_are_merged_written_back_and_survive_a_typo(real
     if not has_saved:
         (house.root / "kvnode/house.host.json").unlink()
     file.write_text(before.replace("kind: switch}", "kind: switch, nmae: x}", 1))
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         assert "nmae: unknown key" in open_errors(house)["@.errors.house.house.files"]
         client.set("home.shed.temp", 1)
         house.until("home.shed.heater", True)
@@ -133,7 +132,7 @@ def test_a_job_is_not_a_person_and_a_person_is_not_another(real_house: RealHouse
     house.write(SHED + LAMP + "agents:\n  job.house.off: {program: 'off', when: home.shed.heater}\n")
     file = house.folder / "house.yaml"
     file.write_text(file.read_text().replace("  house:\n", "  house:\n    job: {programs: programs}\n"))
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         house.kv("hold", "home.lamp", "true", "--for", "1h")
         house.kv("job", "run", "house.off", code=None)
         assert client.get("home.lamp.set").author == "job/house.off [program]"
@@ -150,7 +149,7 @@ def test_a_job_is_not_a_person_and_a_person_is_not_another(real_house: RealHouse
 def test_a_terminal_gets_a_few_lines_for_people(real_house: RealHouse) -> None:
     real_house.init()
     ours, theirs = pty.openpty()
-    command = [*KV, "up", real_house.folder, "--compact"]
+    command = [*KV, "up", real_house.folder]
     with subprocess.Popen(command, env=real_house.env, stdout=theirs, stderr=theirs) as process:
         os.close(theirs)
         with open(ours, encoding="utf-8") as terminal:
@@ -194,8 +193,8 @@ def test_a_host_starts_from_settings_of_format_1(real_house: RealHouse) -> None:
     (house.root / "kvnode/attic.host.json").write_text(json.dumps(saved | {"folder": str(house.folder)}))
     house.write("hosts: [\n")
     units = house.kv("up", house.folder, "--install", "--user", "--dry-run")
-    assert "web --listen=127.0.0.1:28580" in units
-    assert "agent run knx house" in units
+    assert "web on 127.0.0.1:28580" in units
+    assert "knx/house" in units
 
 
 @pytest.mark.proof
@@ -209,7 +208,7 @@ def test_a_host_without_the_admin_key_says_that_a_new_agent_waits(real_house: Re
     for host in (attic, cellar):
         host.write(f"hosts: {json.dumps(hosts)}\n{SHED}")
     invitation = real_house.root / "invitation"
-    with attic.up("--host", "attic", "--compact") as founder:
+    with attic.up("--host", "attic") as founder:
         attic.kv("cluster", "invite", "cellar", "--file", invitation)
         with cellar.up("--host", "cellar", "--invitation", invitation), sync.connect(cellar.address) as client:
             founder.terminate()
@@ -217,7 +216,7 @@ def test_a_host_without_the_admin_key_says_that_a_new_agent_waits(real_house: Re
             client.set("home.shed.temp", 1)
             client.set("agent.rules.house.frost", {"in": "home.shed", "while": "temp < 4", "do": {"heater": True}})
             wait_for(lambda: "rules/house has no rights yet" in str(open_errors(cellar)), "the error")
-            with attic.up("--host", "attic", "--compact"):
+            with attic.up("--host", "attic"):
                 cellar.until("home.shed.heater", True)
                 cellar.until("@.errors.house.cellar.agent.rules.house", lambda error: error["resolved"])
 
@@ -227,9 +226,9 @@ def test_a_house_starts_although_its_admin_key_has_a_passphrase(real_house: Real
         subprocess.run([*KV, *words], cwd=real_house.folder, env=real_house.env, input=b"open sesame\n", check=True)
 
     real_house.write(SHED)
-    with real_house.up("--compact"):
+    with real_house.up():
         type_passphrase("cluster", "admin", "passphrase")
-    with real_house.up("--compact"), sync.connect(real_house.address) as client:
+    with real_house.up(), sync.connect(real_house.address) as client:
         client.set("home.shed.temp", 1)
         client.set("agent.rules.house.frost", {"in": "home.shed", "while": "temp < 4", "do": {"heater": True}})
         assert "a passphrase is needed" in real_house.kv("apply", ".", "--yes", code=4)

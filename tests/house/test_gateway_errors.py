@@ -51,7 +51,7 @@ def errors_are(house: RealHouse, *wanted: str) -> None:
 def test_a_sound_house_has_no_error_and_a_stopped_gateway_is_one(real_house: RealHouse) -> None:
     house = real_house
     house.write("zone: UTC\nagents: {mqtt: {}, rules: {}}\n")
-    with house.up("--compact"), zigbee_of(house) as gateway:
+    with house.up(), zigbee_of(house) as gateway:
         house.kv("mqtt", "adopt", "house", "zigbee2mqtt/#", "home", "--auto")
         attic = gateway.join(THERMOMETER, "Attic")
         for model, name in ((LAMP, "Lamp"), (CONTACT, "Window"), (BUTTON, "Remote")):
@@ -83,7 +83,7 @@ def test_a_sound_house_has_no_error_and_a_stopped_gateway_is_one(real_house: Rea
 def test_a_restart_of_the_gateway_does_not_revive_a_dead_sensor(real_house: RealHouse) -> None:
     house = real_house
     house.write("zone: UTC\nagents: {mqtt: {}, rules: {}}\n")
-    with house.up("--compact"), zigbee_of(house) as gateway:
+    with house.up(), zigbee_of(house) as gateway:
         attic = gateway.join(THERMOMETER, "Attic")
         wait_for(lambda: "Attic" in house.kv("mqtt", "discovered"), "the announcement")
         house.kv("mqtt", "adopt", "house", "zigbee2mqtt/#", "home", "--device", "Attic")

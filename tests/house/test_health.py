@@ -17,7 +17,6 @@ import pytest
 from kvhouse.host.lineup import Watched
 from kvhouse.upkeep.health import HealthReporter, Relapses, judge
 from kvhouse.upkeep.processes import SETTLED_S, Process
-from kvhouse.upkeep.services import Services
 from kvnode.cli.processes.ports import free_port
 from kvnode.client import connect, sync
 from kvnode.data.clock import Clock, running_on
@@ -84,21 +83,6 @@ def test_a_program_keeps_failing_once_a_restart_has_not_helped() -> None:
     assert keeps_failing("is not running", 7, 50 + 2 * SETTLED_S)
 
 
-def test_the_cause_outlasts_the_restart_by_systemd() -> None:
-    services = Services(["systemctl"], {"web": "kvagent-web.service"})
-
-    def trouble(now: int, shown: str) -> str:
-        return services.take("\n".join(["Id=kvagent-web.service", *shown.split()]), now)["web"].trouble(now)
-
-    assert trouble(1, "ActiveState=activating Result=success") == ""
-    assert trouble(2, "ActiveState=activating Result=watchdog") == "made no progress, and is not running"
-    restarted = "ActiveState=active Result=success MainPID=7 NRestarts=1 ExecMainStartTimestampMonotonic=4000000"
-    assert trouble(5, restarted) == "made no progress, and was restarted"
-    assert trouble(40, restarted) == ""
-    assert trouble(50, "ActiveState=inactive Result=success") == ""
-    assert trouble(60, "ActiveState=inactive Result=success") == "was stopped, and is not running"
-
-
 def fetch(url: str, login: str = "") -> tuple[int, str]:
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {login}"} if login else {})
     try:
@@ -119,7 +103,7 @@ def child(parent: int, name: str) -> int:
 def test_a_hung_agent_is_restarted_and_every_monitor_sees_it(real_house: RealHouse) -> None:
     house = real_house
     meter = f'agents:\n  modbus.house.meter: {{host: "127.0.0.1:{free_port()}"}}\n'
-    house.write(SHED)
+    house.write(SHED + "agents: {hass: {}}\n")
     with house.up() as process, sync.connect(house.address) as client:
         client.set("home.shed.temp", 10)
         house.until("@.house.health.house", lambda report: "rules/house" in report["programs"])
@@ -131,17 +115,19 @@ def test_a_hung_agent_is_restarted_and_every_monitor_sees_it(real_house: RealHou
         assert fetch(f"{house.url}metrics", login)[0] == 403
         house.kv("grant", "monitor", "read", "@.errors.#")
 
-        os.kill(child(process.pid, "rules/house"), signal.SIGSTOP)
+        others = {name: child(process.pid, name) for name in ("house", "web")}
+        os.kill(child(process.pid, "hass/house"), signal.SIGSTOP)
         client.set("home.shed.temp", 1)
         house.until("home.shed.heater", True)
-        sentence = "the agent rules/house on house made no progress, and was restarted"
-        house.until("@.errors.host.house.rules.house", lambda error: error["message"] == sentence)
+        sentence = "the agent hass/house on house made no progress, and was restarted"
+        house.until("@.errors.host.house.hass.house", lambda error: error["message"] == sentence)
         assert fetch(f"{house.url}healthz")[0] == 503
         seen = fetch(f"{house.url}metrics", login)[1].splitlines()
-        assert 'kvnode_program_up{program="rules/house"} 0' in seen
-        assert 'kvnode_program_restarts_total{program="rules/house"} 1' in seen
+        assert 'kvnode_program_up{program="hass/house"} 0' in seen
+        assert 'kvnode_program_restarts_total{program="hass/house"} 1' in seen
         assert 'kvnode_subsystem_open_errors{subsystem="host/house"} 1' in seen
         assert house.kv("doctor", code=1).count(sentence) == 1
+        assert {name: child(process.pid, name) for name in others} == others
 
         house.write(meter + "values:\n  home.grid: {kind: power, modbus.house.meter: {register: 12}}\n", "meter.yaml")
         house.apply()
@@ -150,10 +136,10 @@ def test_a_hung_agent_is_restarted_and_every_monitor_sees_it(real_house: RealHou
 
 @pytest.mark.proof
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize(("name", "options"), [("broker", ()), ("web", ()), ("house", ("--compact",))])
-def test_a_hung_server_is_restarted_and_its_error_ends(real_house: RealHouse, name: str, options) -> None:
+@pytest.mark.parametrize("name", ["web", "house"])
+def test_a_hung_server_is_restarted_and_its_error_ends(real_house: RealHouse, name: str) -> None:
     real_house.init()
-    with real_house.up(*options) as process:
+    with real_house.up() as process:
         hung = child(process.pid, name)
         os.kill(hung, signal.SIGSTOP)
         wait_for(lambda: not os.path.exists(f"/proc/{hung}"), "the end of the process")

@@ -18,10 +18,8 @@ from kvhouse.files.folder import merge
 from kvhouse.files.model import House
 from kvhouse.host import joining
 from kvhouse.host.hosts import Layout, Settings, lineup
-from kvhouse.host.lineup import Request
 from kvhouse.planning import roster
 from kvhouse.planning.checks import check
-from kvhouse.runtime import units
 from kvnode.cli.errors import CliError
 from kvnode.model.lan import default_gateways, interface_for
 from kvnode.security.identity import Enclosures, enclosures_of
@@ -119,13 +117,10 @@ def test_mistakes(old: str, new: str, message: str):
     assert message in "\n".join(raised.value.lines)
 
 
-def test_with_an_address_the_servers_are_open_and_only_its_keeper_has_privileges(tmp_path: FilePath):
+def test_with_an_address_the_servers_are_open(tmp_path: FilePath):
     layout = Layout("attic", Places(False, tmp_path, tmp_path, tmp_path))
     programs = lineup(settings_of("attic"), layout, ROAMING)
     assert (programs.listeners["broker"], programs.url) == ("0.0.0.0:1883", "https://192.0.2.10:27580/")
-    wanted = units.wanted_units(Request(tmp_path), layout, programs)
-    assert [name for name, text in wanted.items() if "CAP_NET_ADMIN" in text] == ["kvagent-address.service"]
-    assert "/house-address:" in wanted["kvagent-address.service"]
     assert "address" not in lineup(settings_of("shed"), layout, ()).programs
 
 

@@ -187,7 +187,7 @@ def two_hosts(root: Path) -> tuple[RealHouse, RealHouse]:
 
 
 def running(host: RealHouse, *options):
-    return host.up("--host", host.host, "--compact", *options)
+    return host.up("--host", host.host, *options)
 
 
 @contextmanager
@@ -318,7 +318,7 @@ def test_a_backup_brings_the_files_to_a_new_disk(real_house, old_copy):
     house.write(MORNING, "rules.yaml")
     house.write("mqtt: {broker.lan: {password: otter}}\n", "secrets.yaml")
     backup = real_house.root / "house.tar"
-    with house.up("--compact"):
+    with house.up():
         house.write(MORNING + NIGHT, "rules.yaml")
         house.apply()
         house.kv("backup", backup)
@@ -334,7 +334,7 @@ def test_a_backup_brings_the_files_to_a_new_disk(real_house, old_copy):
     if old_copy:
         house.write(texts["house.yaml"].decode())
         house.write(old_copy, "rules.yaml")
-    with house.up("--compact"):
+    with house.up():
         if old_copy:
             assert "delete agent.rules.house.night" in house.kv("apply", "--yes", code=4)
             (house.folder / "rules.yaml").unlink()
@@ -348,9 +348,9 @@ def test_a_backup_brings_the_files_to_a_new_disk(real_house, old_copy):
 @pytest.mark.integration
 def test_a_house_that_was_applied_without_its_files_stores_them_at_its_start(real_house):
     real_house.write(VALUES)
-    with real_house.up("--compact"), sync.connect(real_house.address) as client:
+    with real_house.up(), sync.connect(real_house.address) as client:
         client.delete("@.files")
-    with real_house.up("--compact"):
+    with real_house.up():
         until_applied(real_house, "house.yaml", "heron")
 
 

@@ -92,7 +92,7 @@ def test_each_automation_acts_on_the_bus_or_the_board(real_house: RealHouse) -> 
         assert "3 work now" in house.kv("init", ".", "--from", folder_of(house.root / "old", files), "--zone", "UTC")
         house.write("agents: {esphome: {discovery: false}}\n", "quiet.yaml")
         end_trial(house.folder)
-        stack.enter_context(house.up("--free-ports", "--compact"))
+        stack.enter_context(house.up("--free-ports"))
         house.until("home.climate.den.setpoint", 21)
         house.until("home.number.renamed", 1)
         house.until("home.binary_sensor.bell", False)

@@ -51,7 +51,7 @@ def test_old_logins_and_new_ones_keep_their_own_rights(real_house: RealHouse) ->
         done = subprocess.run(["mosquitto_pub", *options, "-r", "-t", topic, "-m", payload], capture_output=True)
         return not (done.returncode or done.stderr)
 
-    with house.up("--compact", "--free-ports"), launch() as browser, new_tab(browser, house.url) as tab:
+    with house.up("--free-ports"), launch() as browser, new_tab(browser, house.url) as tab:
         for user, name in (("zigbee2mqtt", "Washer"), ("owner", "Stranger")):
             plug = {"unique_id": name, "command_topic": "zigbee/washer/set", "device": {"ids": name, "name": name}}
             assert publishes(user, "old", f"homeassistant/switch/{name}/config", json.dumps(plug))

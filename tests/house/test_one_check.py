@@ -39,7 +39,7 @@ def problems(house: RealHouse) -> dict[str, str]:
 def test_all_three_say_the_same(real_house: RealHouse) -> None:
     house = real_house
     house.write(HOUSE)
-    with house.up("--compact"):
+    with house.up():
         house.log_in()
         for name, (rule, _) in FAULTY.items():
             house.kv("set", f"agent.rules.house.{name}", json.dumps(rule))

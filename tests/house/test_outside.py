@@ -60,7 +60,7 @@ def running(*command: object, **more) -> Iterator[subprocess.Popen]:
 @pytest.mark.slow
 def test_an_open_page_takes_plain_http_from_its_machine_and_explains_an_unknown_name(real_house: RealHouse) -> None:
     write_open_house(real_house)
-    with real_house.up("--compact"):
+    with real_house.up():
         port = real_house.ports["web"]
         assert get(port, "/", {})[0] == 200
         assert get(port, "/api/v1/status", {})[0] == 401
@@ -89,7 +89,7 @@ def test_the_page_works_behind_a_proxy(real_house: RealHouse, proxy: str) -> Non
         command = ("nginx", "-e", "stderr", "-c")
     (root / "proxy.conf").write_text(text.replace("27580", str(real_house.ports["web"])))
     write_open_house(real_house)
-    with real_house.up("--compact"), running(*command, root / "proxy.conf", env=real_house.env):
+    with real_house.up(), running(*command, root / "proxy.conf", env=real_house.env):
         wait_for(lambda: listens(("127.0.0.1", port)), proxy)
         context = ssl.create_default_context(cafile=certificate)
         token = (root / "kvnode/admin/login-link").read_text().strip().partition("#login=")[2]

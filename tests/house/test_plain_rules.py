@@ -117,9 +117,9 @@ def test_a_plain_rule_runs_without_a_steward_and_a_safety_rule_gets_its_rights(r
         "rules: {airing: {while: home.wind, do: {home.fan: true}}}\n"
     )
 
-    def watcher() -> int:
+    def watcher() -> float:
         """Each round of the steward restarts it."""
-        return processes.load(house.address.removeprefix("unix:"), processes.SUPERVISED)["watcher"].pid
+        return processes.load(house.address.removeprefix("unix:"), processes.GUESTS)["watcher"].started
 
     with house.up(), sync.connect(house.address) as client:
         first = watcher()

@@ -57,7 +57,7 @@ def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path
     house.write(SECRETS.replace("box.lan", "unused.lan: stray, 127.0.0.1"), "secrets.yaml")
     (house.folder / "secrets.yaml").chmod(0o600)
     assert "secrets.yaml: line 1: valves: expected a map" in house.kv("plan", ".", code=2)
-    with house.up("--compact"):  # the stray secret does not keep the house from starting
+    with house.up():  # the stray secret does not keep the house from starting
         house.until("home.bath.valve", 12)
         house.kv("set", "home.bath.valve", "40")
         assert box.channels == {"3": "40.0"}

@@ -75,7 +75,7 @@ def test_a_disabled_rule_is_placed_like_a_running_one() -> None:
 def test_the_water_main_stays_shut_until_its_rule_is_deleted(real_house: RealHouse) -> None:
     house = real_house
     house.write(text_with(LEAK))
-    with house.up("--compact"), plugs_at(house) as plugs:
+    with house.up(), plugs_at(house) as plugs:
         plugs.names = {"valve": "main"}
         house.kv("set", "home.main", "true")
         house.kv("set", "home.wet", "true")

@@ -153,9 +153,9 @@ def test_logins_follow_edits_on_either_host_and_return_to_a_new_disk(real_house:
     invitation = real_house.root / "invitation"
     copy = cellar.root / "kvagents/mqtt/users"
 
-    with attic.up("--compact", "--host", "attic") as first:
+    with attic.up("--host", "attic") as first:
         attic.kv("cluster", "invite", "cellar", "--file", invitation)
-        with cellar.up("--compact", "--host", "cellar", "--invitation", invitation):
+        with cellar.up("--host", "cellar", "--invitation", invitation):
             wait_for(lambda: publishes(cellar, "plug"), "the old login at the standby")
             assert not publishes(cellar, "plug", "other/a")
             attic.kv("mqtt", "user", "remove", "sold", "--users", "passwd")
@@ -182,7 +182,7 @@ def test_logins_follow_edits_on_either_host_and_return_to_a_new_disk(real_house:
             attic.write(f"hosts: {json.dumps(hosts)}")
             cellar.kv("cluster", "remove", "attic")
             cellar.kv("cluster", "invite", "attic", "--file", invitation)
-            with attic.up("--compact", "--host", "attic", "--invitation", invitation):
+            with attic.up("--host", "attic", "--invitation", invitation):
                 wait_for(lambda: publishes(attic, "new"), "the newest login on the new disk")
                 assert not publishes(attic, "new", "other/a")
                 assert (attic.folder / "passwd.old").read_text() == passwords("plug")

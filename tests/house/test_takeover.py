@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import os
 import tarfile
 from pathlib import Path
 
@@ -11,6 +12,8 @@ import pytest
 from kvhouse.editing.host_options import with_host
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
+from kvhouse.host.hosts import Layout
+from kvhouse.host.lineup import read_lineup
 from kvhouse.upkeep import archive
 from kvnode.service.installation import Installation
 from tests.house.test_install import root
@@ -35,8 +38,8 @@ def install(kv_here, root: Path, monkeypatch: pytest.MonkeyPatch):
     return run
 
 
-def options_of(unit: str) -> dict:
-    return next(one for one in Installation.of_this_host().units if one.name == f"{unit}.service").options()
+def options_of(program: str) -> dict:
+    return read_lineup(Layout.of("attic", os.environ).last_lineup).programs[program].options
 
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
@@ -77,10 +80,10 @@ def test_a_house_takes_over_names_keys_and_options(kv_here, install, root: Path)
     assert "created a secured cluster" not in install("up house --install")
     assert not Installation.of_this_host().outside_house
     assert [file.read_bytes() for file in root.glob("kvnode/*/key.pem") if file.parent.name != "admin"] == [key]
-    assert options_of("kvnode-attic")["http"] == "127.0.0.1:27599"
-    assert options_of("kvagent-hass-upstairs")["log-level"] == "debug"
+    assert options_of("node")["http"] == "127.0.0.1:27599"
+    assert options_of("hass/upstairs")["log-level"] == "debug"
     broker = {"listen": ["[::]:1883", "[::1]:1884"], "users": str(root / "users"), "allow-anonymous": True}
-    assert options_of("kvagent-mqtt").items() >= broker.items()
+    assert options_of("broker").items() >= broker.items()
     assert f"start it with kv up {root}/house --host attic --install" in kv_here("doctor").out
 
 
@@ -95,7 +98,7 @@ def test_a_broker_without_logins_stays_open_but_only_where_it_was(install, root:
     assert not (root / "kvnode/attic/key.pem").exists()
     (root / "house.yaml").write_text("address: 192.0.2.10")
     install("up --install")
-    assert options_of("kvagent-mqtt").items() >= {"listen": "127.0.0.1:1883", "insecure": True}.items()
+    assert options_of("broker").items() >= {"listen": "127.0.0.1:1883", "insecure": True}.items()
 
 
 @strict
@@ -135,5 +138,5 @@ def test_a_command_line_that_was_edited_by_hand_is_read_or_refused(install, root
     if program.endswith("wrapper"):
         assert "cannot read the options of kvagent-mqtt" in install("up . --install --dry-run", code=4)
     else:
-        assert options_of("kvagent-mqtt") == {"listen": "[::]:1884", "cluster-users": True}
+        assert options_of("broker") == {"listen": "[::]:1884", "cluster-users": True}
         assert "[::]:1884" in install("up . --install --dry-run")

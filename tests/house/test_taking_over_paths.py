@@ -69,7 +69,7 @@ def test_mqtt_and_esphome_take_the_place_of_home_assistant(real_house: RealHouse
     with anyio.from_thread.start_blocking_portal() as portal, portal.wrap_async_context_manager(api.serving()):
         house.write(json.dumps({"hass": {api.url: {"token": TOKEN}}}), "secrets.yaml")
         (house.folder / "secrets.yaml").chmod(0o600)
-        with house.up("--free-ports", "--compact"), sync.connect(house.address) as kv, device(house, commands) as meter:
+        with house.up("--free-ports"), sync.connect(house.address) as kv, device(house, commands) as meter:
             house.kv("hass", "adopt", "--url", api.url, "--timeout", "30")
             house.until("home.sensor.meter_power", 1)
             house.until("@.status.agent.hass.house", lambda status: "allows" in status)

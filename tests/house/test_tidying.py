@@ -394,7 +394,7 @@ class Tidying:
             assert decisions({str(path): value for path, value in files.entries.items()}) == decisions(state)
             assert files.zone == "Europe/Berlin"
             if starts:
-                with fresh.up("--compact", "--free-ports"), plugs_at(fresh) as gateway:
+                with fresh.up("--free-ports"), plugs_at(fresh) as gateway:
                     for address, name in self.gateway.names.items():
                         gateway.announce(address, name)
                     until_equal(lambda: state_of(fresh), state, "the same house")
@@ -431,7 +431,7 @@ STEPS = (
 def test_tidying_up_keeps_the_four_laws(real_house: RealHouse, seed: int) -> None:
     real_house.write(HOUSE)
     random = Random(seed)
-    with real_house.up("--compact"), plugs_at(real_house) as gateway:
+    with real_house.up(), plugs_at(real_house) as gateway:
         real_house.log_in()
         machine = Tidying(real_house, gateway, random)
         steps = [Tidying.adopt_by_command, *random.sample(STEPS, len(STEPS)), *random.choices(STEPS, k=2)]

@@ -37,7 +37,7 @@ def test_the_second_day(real_house: RealHouse) -> None:
     house = real_house
     house.write(HOUSE)
     with (
-        house.up("--compact"),
+        house.up(),
         plugs_at(house) as gateway,
         LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as phone,
         launch() as browser,

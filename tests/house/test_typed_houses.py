@@ -27,7 +27,7 @@ RULES = "rules:\n  dry:\n    in: home.den\n    while: ! rain\n    do:\n      lig
 def test_a_plan_shows_its_reading_and_helpers_get_a_first_value(real_house: RealHouse) -> None:
     house = real_house
     house.write(VALUES)
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         assert client.get("home.den.alarm").value == "06:30"
         client.set("home.den.alarm", "07:00")
         house.write(VALUES + RULES)
@@ -53,7 +53,7 @@ def test_a_plan_shows_its_reading_and_helpers_get_a_first_value(real_house: Real
 def test_a_house_that_was_applied_unchecked_keeps_running(real_house: RealHouse, typed, applied, error) -> None:
     house, rule = real_house, Path.parse("agent.rules.house.old")
     house.write(VALUES + "rules:\n  old: {in: home.den, while: 'false', do: {lamp: on}}\n")
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         client.set(rule, {"in": "home.den", **applied})
         house.until("home.den.lamp.set", True)
         paths = [row.path for top in ("agent", "@.about") for row in client.tree(top)]
@@ -61,7 +61,7 @@ def test_a_house_that_was_applied_unchecked_keeps_running(real_house: RealHouse,
     for saved in house.root.rglob(f"*{SETTINGS_SUFFIX}"):  # release 0.3 saved none
         saved.unlink()
     house.write(f"{VALUES}rules:\n  old:\n    in: home.den\n    {typed}\n")
-    with house.up("--compact"), sync.connect(house.address) as client:
+    with house.up(), sync.connect(house.address) as client:
         wait_for(lambda: error in str(open_errors(house)), "the error")
         house.until("@.status.agent.rules.house", lambda status: status["state"] == "running")
         assert client.get("@.rules.house.old").value["active"]

@@ -92,7 +92,11 @@ def test_a_new_house_runs_secured_and_is_restored_on_an_empty_host(root: Path) -
         request = urllib.request.Request(f"{url}api/v1/session", login, {"Content-Type": "application/json"})
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
             assert reply.status == 200
-        os.kill(first.child("rules/house"), signal.SIGKILL)
+        shared, status = first.child("house"), "@.status.agent.rules.house"
+        session = json.loads(first.kv("get", status))["session"]
+        assert first.kv("agent", "restart", "rules", "house") == "rules/house restarts"
+        wait_for(lambda: json.loads(first.kv("get", status))["session"] != session, "the restart")
+        assert first.child("house") == shared
         first.kv("set", "home.hall.motion", "true")
         first.until("home.hall.lamp", "true")
         first.kv("user", "add", "guest")
@@ -128,12 +132,13 @@ def test_a_start_plans_once_and_compares_the_files_when_its_agents_run(root: Pat
     assert "kv up applies no edits" in capsys.readouterr().err.partition("the agents start")[2]
 
 
-def test_a_compact_house_shares_one_process_but_not_with_hardware(root: Path) -> None:
+def test_a_house_shares_one_process_but_not_with_hardware_or_the_page(root: Path) -> None:
     machine, house = Machine(root / "a", "house"), root / "house"
     machine.kv("init", house)
     (house / "pump.yaml").write_text(f"agents: {{gpio: {{chip: 'sim:127.0.0.1:{free_port()}'}}}}\n")
-    with machine.up(house, "--free-ports", "--compact"):
-        assert machine.child("rules/house") is machine.child("web") is None
+    with machine.up(house, "--free-ports"):
+        assert machine.child("rules/house") is machine.child("broker") is machine.child("watcher") is None
+        assert machine.child("web") is not None
         apart = machine.child("gpio/house")
         assert apart is not None
         os.kill(machine.child("house"), signal.SIGKILL)
@@ -202,9 +207,7 @@ run()
 """
 
 
-@pytest.mark.parametrize(
-    "how", ["--simulate", *(pytest.param(how, marks=pytest.mark.proof) for how in ("--free-ports", "--compact"))]
-)
+@pytest.mark.parametrize("how", ["--simulate", pytest.param("--free-ports", marks=pytest.mark.proof)])
 def test_points_are_declared_when_the_house_is_up(root: Path, how: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(globals(), "KV", (sys.executable, "-c", SLOW_AGENTS))
     machine = Machine(root / "a", "house")

@@ -20,6 +20,7 @@ from kvhouse.host.lineup import Nightly
 from kvhouse.planning import applying
 from kvhouse.planning.options import listens
 from kvhouse.upkeep.nightly import KEEP, Backups, is_due
+from kvhouse.upkeep.processes import Upkeep
 from kvnode.building.health.findings import of_installation
 from kvnode.cli.processes.ports import free_port
 from kvnode.cli.trust.sight import sees_all, sees_some
@@ -57,7 +58,7 @@ def test_backups_are_made_pruned_and_reported(real_house: RealHouse, monkeypatch
     house, folder = real_house, real_house.root / "stick"
     house.write("")
     house.write(f"backup: {folder}\n", "backup.yaml")
-    with house.up("--compact"):
+    with house.up():
         house.until("@.errors.host.house.backup", lambda error: "no such folder" in error["message"])
         folder.mkdir()
         kept = [folder / name for name in ("house-before-upgrade.tar", "house-2-2001-01-01.tar")]
@@ -68,9 +69,9 @@ def test_backups_are_made_pruned_and_reported(real_house: RealHouse, monkeypatch
         for name, value in house.env.items():
             monkeypatch.setenv(name, value)
         key = str(house.root / "kvnode/house/key.pem")
-        backups, now = Backups("house", house.address[5:], Nightly(str(folder), False, key)), datetime.now(UTC)
-        anyio.run(backups.back_up_if_due, now)
-        assert backups.health.problem == ""
+        state, now = Upkeep(), datetime.now(UTC)
+        anyio.run(Backups("house", house.address[5:], Nightly(str(folder), False, key), state).back_up_if_due, now)
+        assert state.backup.problem == ""
         newest = folder / f"house-{now:%Y-%m-%d}.tar"
         assert set(folder.iterdir()) == {*kept, *old[1 - KEEP :], newest}
 
@@ -106,9 +107,9 @@ def test_options_travel_and_a_host_with_other_secrets_is_named(real_house: RealH
     write(attic, "first")
     write(cellar, "first")
     invitation = real_house.root / "invitation"
-    with attic.up("--host", "attic", "--compact"):
+    with attic.up("--host", "attic"):
         attic.kv("cluster", "invite", "cellar", "--file", invitation)
-        with cellar.up("--host", "cellar", "--compact", "--invitation", invitation):
+        with cellar.up("--host", "cellar", "--invitation", invitation):
             assert attic.kv("errors") == "no errors"
             port = free_port()
             hosts["cellar"]["web"]["listen"] = f"127.0.0.1:{port}"
@@ -120,7 +121,7 @@ def test_options_travel_and_a_host_with_other_secrets_is_named(real_house: RealH
             wait_for(lambda: listens(("127.0.0.1", port)), "the page on its new port")
             assert "cellar has other secrets" in attic.kv("doctor", code=1)
             assert "second" not in attic.kv("get", "@.house")
-        with cellar.up("--host", "cellar", "--compact"):
+        with cellar.up("--host", "cellar"):
             assert cellar.ports["web"] == port
             write(cellar, "second")
             assert "differs" not in attic.kv("apply", ".", "--yes", code=None)
@@ -140,7 +141,7 @@ def test_a_user_without_the_right_is_told_so(real_house: RealHouse) -> None:
     house.init()
     file = house.folder / "house.yaml"
     file.write_text(file.read_text().replace("node: {", f'node: {{user-socket: "eva={socket}", ', 1))
-    with house.up("--compact"):
+    with house.up():
         house.kv("user", "add", "eva")
         house.kv("grant", "eva", "read", "home.#")
 

@@ -22,7 +22,7 @@ rules:
 def test_a_week_is_followed_edited_and_replayed(real_house: RealHouse) -> None:
     house = real_house
     house.write(HOUSE)
-    with house.up("--compact"):
+    with house.up():
         house.until("home.den.setpoint", 21)
         assert "mon-fri 06:00 21; sat-sun 08:00 21" in house.kv("get", "home.den.heating")
         assert "expected days" in house.kv("set", "home.den.heating", "m 06:00 19", code=2)

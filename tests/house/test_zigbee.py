@@ -85,7 +85,7 @@ def test_a_house_that_0_3_0_founded_starts_unchanged_and_switches_an_adopted_plu
     house, recorded = RealHouse(real_house.root, "attic"), RELEASES / "0.3.0"
     house.kv("restore", recorded / "host.tar.gz")
     shutil.copytree(recorded / "house", house.folder, dirs_exist_ok=True)
-    with house.up("--free-ports", "--compact"):
+    with house.up("--free-ports"):
         assert house.kv("plan", ".") == "no changes"
         with gateway_of(house) as gateway:
             plug = gateway.join(PLUG, "Kettle")

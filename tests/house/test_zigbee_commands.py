@@ -18,7 +18,7 @@ LIGHT = "home.desk_lamp.light"
 def test_a_lost_command_is_sent_again_and_a_hold_covers_the_whole_lamp(real_house):
     house = real_house
     house.init()
-    with house.up("--compact"):
+    with house.up():
         login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
         with Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway:
             lamp = gateway.join(LAMP, "Desk lamp")

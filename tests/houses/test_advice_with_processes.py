@@ -480,7 +480,7 @@ values:
 """
     real_house.write(house)
     invite = "kv web invite tom --room Flat --room Hall --room Shed --until 2d"
-    with real_house.up("--compact"):
+    with real_house.up():
         owner.types(invite)
         for mode in ("read", "write"):
             owner.types(f"kv grant family {mode} 'home.#' --except home.flat --except home.hall.camera")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import subprocess
 import sys
 
 import anyio
@@ -77,3 +78,42 @@ async def test_the_node_and_a_server_ask_the_agents_before_they_stop(command, tm
         program.terminate()
         assert await program.wait() == 0
     assert len(askers) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.needs("unshare")
+def test_the_last_call_stops_an_agent_whose_process_waits_for_its_manager(tmp_path):
+    """The call reaches every agent in its network, so this has one of its own."""
+    env = environment({GROUP_VARIABLE: "own", "KV_SANDBOX": str(tmp_path)})
+    done = subprocess.run(["unshare", "-rn", sys.executable, "-c", LAST_CALL], env=env, capture_output=True, text=True)
+    assert done.stdout.split() == ["stopped", "called", "ended"], done.stderr
+
+
+LAST_CALL = """
+import os, signal, anyio
+from kvagents.framework.running.process import until_signal
+from kvnode.service.stages import Stage
+from kvnode.service.stop_order import Turn, give_last_call
+
+async def program():
+    try:
+        await anyio.sleep_forever()
+    finally:
+        print("stopped")
+
+async def agent(task_status):
+    async with until_signal(Turn(Stage.AGENT)) as tasks:
+        tasks.start_soon(program)
+        task_status.started()
+    print("ended")
+
+async def main():
+    async with anyio.create_task_group() as tasks:
+        await tasks.start(agent)
+        await give_last_call()
+        await anyio.wait_all_tasks_blocked()
+        print("called")
+        os.kill(os.getpid(), signal.SIGTERM)
+
+anyio.run(main)
+"""

@@ -2,27 +2,31 @@
 
 from __future__ import annotations
 
-import shlex
+import json
 import shutil
 import sys
+import zlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from distribution.commands import BuildError, run
+from distribution.commands import ROOT, BuildError, run
 from tests.package.podman import BASE, Podman, eventually
+from tests.support.nodes import wait_for
 
-NETWORK = "house"
+NETWORK = f"house-{zlib.crc32(bytes(ROOT)):08x}"
+"""Podman allocates addresses by a network's name, across all checkouts on a machine."""
 ADDRESSES = {"attic": "10.77.0.11", "cellar": "10.77.0.12"}
 DEVICES = "10.77.0.30"
 HOUSE_ADDRESS = "10.77.0.10"
 PYTHON = "/opt/kvnode/bin/python"
+_PROCESSES = "/run/kvnode/*.processes.json /run/user/*/kvnode/*.processes.json"
 CHIP = f"""
 [Unit]
 Description=a GPIO chip, which outlasts the agents as hardware does
-Before=system-kvagents.slice
+Before=system-kvagents.slice kvhouse-attic.service kvhouse-cellar.service
 [Service]
 ExecStart={PYTHON} -m kvagents.gpio.simulated --port 21617
 [Install]
@@ -91,16 +95,26 @@ class Host:
         """Return the process ID of its systemd, as this machine sees it."""
         return int(self._podman("inspect", "--format={{.State.Pid}}", self._id))
 
-    def pids(self) -> set[str]:
-        return set(self("systemctl show --property=MainPID --value 'kvnode*' 'kvagent*'").split())
+    def processes(self) -> dict[str, int]:
+        """Return the processes of its house, by name."""
+        return {name: process["pid"] for name, process in self._supervised().items()}
 
-    def freeze(self, unit: str, systemctl: str = "systemctl") -> None:
-        """Stop a service's process, wait until systemd runs another, and print how long that took."""
-        is_back = f"{systemctl} show --property=NRestarts,SubState {unit} | grep -cE '=1|=running' | grep -qx 2"
-        freeze = f"kill -STOP $({systemctl} show --property=MainPID --value {unit})"
-        wait = f"timeout 60 sh -c {shlex.quote(f'until {is_back}; do sleep 0.2; done')}"
-        began, ended = map(float, self(f"{freeze}; date +%s.%N; {wait}; date +%s.%N").split())
-        sys.stdout.write(f"{unit} ran again after {ended - began:.1f} s\n")
+    def _supervised(self) -> dict[str, dict]:
+        return json.loads(self(f"cat {_PROCESSES} 2>/dev/null || true"))
+
+    def programs(self) -> set[str]:
+        """Return the programs of its house, and check that one unit runs them, and none has failed since the boot."""
+        assert self.units() == {f"kvhouse-{self.name}"}
+        assert not any(process["restarts"] for process in self._supervised().values())
+        return set(json.loads(self("cat /run/kvnode/*.lineup.json"))["programs"]) - {"node", "broker", "web", "watcher"}
+
+    def freeze(self, name: str) -> None:
+        """Stop a process of its house, wait until another runs, and print how long that took."""
+        pid = self.processes()[name]
+        wait = f"timeout 60 sh -c 'while test -e /proc/{pid}; do sleep 0.2; done'"
+        began, ended = map(float, self(f"kill -STOP {pid}; date +%s.%N; {wait}; date +%s.%N").split())
+        wait_for(lambda: self.processes()[name] not in (0, pid), "another process")
+        sys.stdout.write(f"{name} ran again after {ended - began:.1f} s\n")
 
     def power_off(self) -> None:
         self._podman("stop", "--time=120", self._id)  # systemd's signal for an orderly shutdown

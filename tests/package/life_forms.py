@@ -129,8 +129,6 @@ class SeparateUnits(Form):
 class House(SeparateUnits):
     """The Debian package, and kv up --install."""
 
-    options = ""
-
     def _write_house(self, **programs: dict[str, str]) -> None:
         values = {f"home.{name}": {"kind": "switch", "set": True, kind: own} for name, (kind, own) in DEVICES.items()}
         house = {
@@ -142,21 +140,15 @@ class House(SeparateUnits):
 
     def install(self) -> None:
         self._write_house()
-        self.sh(f"kv up /mnt/house --install {self.options}")
+        self.sh("kv up /mnt/house --install")
 
     def add_serial_link(self) -> None:
         self._write_house(node={"peer": f"serial:{ADAPTER}"})
-        self.sh(f"kv apply /mnt/house --yes; kv up /mnt/house --install {self.options}")
+        self.sh("kv apply /mnt/house --yes")
 
     def upgrade(self) -> str:
         self.sh("dpkg -i /mnt/later.deb")
         return "99.0.0"
-
-
-class CompactHouse(House):
-    """The rules share the node's process, while the Modbus agent has its own."""
-
-    options = "--compact"
 
 
 class Containers(Form):

@@ -42,14 +42,14 @@ def test_a_login_that_the_mosquitto_app_has_as_a_hash_still_works(tmp_path: Path
 
 @pytest.mark.parametrize(
     ("folder", "without_grant"),
-    [("replaced-mosquitto-1", []), ("replaced-mosquitto-2", ["--kv-login=homeassistant"])],
+    [("replaced-mosquitto-1", []), ("replaced-mosquitto-2", ["homeassistant"])],
     ids=["moved by 1.0.0", "moved since commit 2d51797a"],
 )
 def test_the_mark_of_a_move_says_whether_all_logins_have_kv(folder: str, without_grant: list[str]) -> None:
     plug = {"username": "plug", "password": "x"}
     hass = {"username": "hass", "password": "x", "kv": True}
     assert kv_logins(FIXTURES / folder, [plug]) == without_grant
-    assert kv_logins(FIXTURES / folder, [plug, hass]) == ["--kv-login=homeassistant", "--kv-login=hass"]
+    assert kv_logins(FIXTURES / folder, [plug, hass]) == ["homeassistant", "hass"]
 
 
 def test_the_broker_is_announced_even_if_another_app_provides_mqtt(capsys: pytest.CaptureFixture[str]) -> None:

@@ -51,7 +51,7 @@ def test_a_proxy_a_monitor_and_a_user_without_rights(new_host: Callable[[str], H
         assert get(443, "/metrics", {}, context)[0] == 401
         wait_for(lambda: has_metric('kvnode_program_up{program="broker"} 1'), "the broker's metric")
         assert get(443, "/healthz", {}, context)[0] == 200
-        attic.freeze("kvagent-mqtt")
+        attic.freeze("house")
         wait_for(lambda: has_metric('kvnode_program_restarts_total{program="broker"} 1'), "the restart's metric")
         assert get(443, "/healthz", {}, context)[0] == 503
 

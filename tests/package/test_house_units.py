@@ -8,8 +8,6 @@ import shlex
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
-
 from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, PYTHON, Host, check_rule
 from tests.package.podman import PROOF, eventually
 from tests.package.test_deb import copy_packages
@@ -17,35 +15,26 @@ from tests.support.nodes import wait_for
 
 pytestmark = PROOF
 
-SERVERS = {"kvagent-mqtt", "kvagent-web"}
-
 
 def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     series, secrets = tmp_path / "house/series.yaml", tmp_path / "house/secrets.yaml"
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
-    wanted = {
-        "kvnode-attic",
-        "kvhouse-attic",
-        *SERVERS,
-        "kvagent-gpio-house",
-        "kvagent-rules-house",
-        "kvagent-series-house",
-    }
+    wanted = {"gpio/house", "rules/house", "series/house"}
     attic = new_host("attic")
     assert "kvnode attic up" in attic("kv up /mnt/house --install")
     check_rule(attic, attic)
-    assert attic.units() == wanted - {"kvagent-series-house"}
+    assert attic.programs() == wanted - {"series/house"}
 
+    processes = attic.processes()
     series.write_text("agents: {series: {keep: 400d}}\n")
     secrets.write_text("series: {db.lan: {password: words}}\n")
     assert "started series/house" in attic("kv apply /mnt/house --yes 2>&1")
     check_rule(attic, attic)
     eventually(attic, "kv series list | grep home.contact", timeout_s=60)
-    assert attic.units() == wanted
+    assert attic.programs() == wanted
 
-    pids = attic.pids()
     assert "wrote" not in attic("kv up /mnt/house --install")
-    assert attic.pids() == pids
+    assert attic.processes() == processes
 
     attic.pulse(7)
     assert attic("kv get home.pulses || true") != "7"
@@ -53,7 +42,7 @@ def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Hos
     attic.boot()
     attic.until("home.pulses", "7")
     check_rule(attic, attic)
-    assert attic.units() == wanted
+    assert attic.programs() == wanted
 
     attic("kv set home.note kept; kv backup /mnt/attic.tar")
     attic.power_off()
@@ -64,49 +53,49 @@ def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Hos
     spare("grep words /var/lib/kvagents/series-house/secrets.yaml")
     eventually(spare, "kv series list | grep home.contact", timeout_s=60)
     check_rule(spare, spare)
-    assert spare.units() == wanted
+    assert spare.programs() == wanted
     spare.pulse(5)
-    spare("systemctl restart kvagent-gpio-house")
+    spare("kv agent restart gpio house")
     spare.until("home.pulses", "12")
 
     series.unlink()
     secrets.unlink()
     assert "stopped series/house" in spare("kv apply /mnt/house --yes 2>&1")
-    assert spare("systemctl list-units --all --no-legend 'kvagent-series*'; find /etc/systemd -name '*series*'") == ""
     check_rule(spare, spare)
-    assert spare.units() == wanted - {"kvagent-series-house"}
+    assert spare.programs() == wanted - {"series/house"}
 
 
 HEALTH = f"""{PYTHON} -c 'import urllib.request as u; u.urlopen("http://127.0.0.1:27580/healthz")'"""
 
 
-@pytest.mark.parametrize("options", ["", "--compact"])
-def test_systemd_restarts_what_hangs(new_host: Callable[[str], Host], tmp_path: Path, options: str) -> None:
+def test_what_hangs_is_restarted(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
     attic = new_host("attic")
-    attic(f"kv up /mnt/house --install {options}")
+    attic("kv up /mnt/house --install")
     check_rule(attic, attic)
     eventually(attic, "kv doctor | grep 'attic has no backup yet'")
     eventually(attic, f"kv doctor; {HEALTH}")
-    units = {"kvnode-attic": "house"} if options else {"kvagent-rules-house": "rules.house", "kvagent-mqtt": "broker"}
-    for unit, error in units.items():
-        attic.freeze(unit)
-        eventually(attic, f"kv errors | grep 'host.attic.{error} .*made no progress'", timeout_s=20)
+    for name in ("house", "gpio/house", "web"):
+        others = {other: pid for other, pid in attic.processes().items() if other != name}
+        attic.freeze(name)
+        eventually(attic, f"kv errors | grep 'host.attic.{name.replace('/', '.')} .*made no progress'", timeout_s=20)
+        assert attic.processes().items() >= others.items()
         attic(f"if kv doctor || {HEALTH}; then false; fi")
         check_rule(attic, attic)
     eventually(attic, f"kv doctor && {HEALTH}")
 
-    attic("systemctl stop kvagent-gpio-house")
-    eventually(attic, "kv doctor | grep 'the agent gpio/house on attic was stopped'", timeout_s=30)
+    attic("kill -STOP $(systemctl show --property=MainPID --value kvhouse-attic)")
+    eventually(attic, "systemctl show --property=NRestarts,SubState kvhouse-attic | grep -cE '=1|=running' | grep -x 2")
+    check_rule(attic, attic)
 
 
-def test_systemd_restarts_a_hung_holder_of_the_address(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+def test_a_hung_holder_of_the_address_is_restarted(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     (tmp_path / "house/hosts.yaml").write_text(f"hosts: {{attic: {{}}}}\naddress: {HOUSE_ADDRESS}\n")
     attic = new_host("attic")
     attic("kv up /mnt/house --install")
     is_held = f"grep -F {HOUSE_ADDRESS} /proc/net/fib_trie"
     eventually(attic, is_held)
-    attic.freeze("kvagent-address")
+    attic.freeze("address")
     eventually(attic, "kv errors | grep 'host.attic.address .*made no progress'", timeout_s=20)
     eventually(attic, is_held, timeout_s=20)
 
@@ -142,8 +131,8 @@ def test_the_years_of_a_house(new_host: Callable[[str], Host], dist: Path, tmp_p
     attic.power_off()
     attic.boot()
     eventually(attic, log_in)
-    units = attic.units()
-    assert "kvagent-hass-house" in units
+    programs = attic.programs()
+    assert "hass/house" in programs
 
     attic("systemctl stop chip")
     warning = "journalctl --no-pager --priority=warning --identifier=kvagent-gpio-house --output=cat | grep ^gpio/house"
@@ -151,13 +140,13 @@ def test_the_years_of_a_house(new_host: Callable[[str], Host], dist: Path, tmp_p
     attic("systemctl start chip; if journalctl --output=cat --unit='kv*' | grep '^{'; then false; fi")
     attic("kv backup - | tar --list | grep checksums.json")
 
-    pids = attic.pids()
+    pids = set(attic.processes().values())
     assert "the house restarts" in attic("dpkg -i /mnt/later.deb")
     eventually(attic, "kv status | grep -x 'version 99.0.0'")
-    eventually(attic, "kv get @.house.health.attic --format json | grep -o 99.0.0 | wc -l | grep -x 6")
+    eventually(attic, "kv get @.house.health.attic --format json | grep -o 99.0.0 | wc -l | grep -x 7")
     eventually(attic, "kv doctor")
-    assert attic.pids().isdisjoint(pids)
-    assert attic.units() == units
+    assert pids.isdisjoint(attic.processes().values())
+    assert attic.programs() == programs
 
     running = "systemctl list-units --no-legend --state=active,activating,failed 'kv*'"
     attic("kv set home.note kept; kv up --stop")
@@ -205,8 +194,8 @@ def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_
 
     def check_all() -> None:
         check_rule(attic, cellar)
-        assert attic.units() == {"kvnode-attic", "kvhouse-attic", *SERVERS, "kvagent-rules-house"}
-        assert cellar.units() == {"kvnode-cellar", "kvhouse-cellar", *SERVERS, "kvagent-gpio-house"}
+        assert attic.programs() == {"rules/house"}
+        assert cellar.programs() == {"gpio/house"}
 
     check_all()
     cellar.pulse(7)
@@ -233,7 +222,7 @@ def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_
     cellar.until("home.pulses", "12")
 
 
-def test_a_compact_host_gets_a_new_agent_and_reboots(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+def test_a_host_gets_a_new_agent_and_reboots(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
     attic = new_host("attic")
     attic("kv up /mnt/house --install --compact")
@@ -244,7 +233,7 @@ def test_a_compact_host_gets_a_new_agent_and_reboots(new_host: Callable[[str], H
     attic.boot()
     eventually(attic, "kv series list | grep home.contact", timeout_s=90)
     check_rule(attic, attic)
-    assert attic.units() == {"kvnode-attic", "kvhouse-attic", "kvagent-gpio-house"}
+    assert attic.programs() == {"gpio/house", "rules/house", "series/house"}
 
 
 # The image has no logins, which would start this.
@@ -288,10 +277,10 @@ def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], t
     check_rule_of(eva)
     stopped_at = float(attic("stat --format=%Y /run/stopped"))
     wait_for(lambda: json.loads(eva("kv get @.house.health.attic"))["seen"] > stopped_at + 1, "a new health report")
-    eva("systemctl --user is-active kvagent-series-house")
+    attic("journalctl --identifier=kvagent-series-house --output=cat | grep '^series/house  started'")
 
-    attic.freeze("kvagent-rules-house", "runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 systemctl --user")
-    eventually(eva, "kv errors >&2; kv errors | grep 'host.attic.rules.house .*made no progress'", timeout_s=20)
+    attic.freeze("gpio/house")
+    eventually(eva, "kv errors >&2; kv errors | grep 'host.attic.gpio.house .*made no progress'", timeout_s=20)
     check_rule_of(eva)
 
 
@@ -309,7 +298,7 @@ def test_a_users_services_follow_the_package(new_host: Callable[[str], Host], di
     units = running()
     assert "the house of eva restarts" in attic("apt-get install -y /mnt/later.deb")
     eventually(eva, "kv status | grep -x 'version 99.0.0'")
-    eventually(eva, "kv get @.house.health.attic --format json | grep -o 99.0.0 | wc -l | grep -x 5")
+    eventually(eva, "kv get @.house.health.attic --format json | grep -o 99.0.0 | wc -l | grep -x 6")
     check_rule_of(eva)
 
     eva("systemd-run --user --unit=kvnode-from-pip sleep infinity")
@@ -322,6 +311,6 @@ def test_a_users_services_follow_the_package(new_host: Callable[[str], Host], di
 
     attic("apt-get install -y /mnt/later.deb")
     check_rule_of(eva)
-    wait_for(lambda: running() == units, "all services")  # after each installation, the steward restarts them
+    wait_for(lambda: running() == units, "the service")
     assert eventually(eva, "kv get home.note") == "kept"
     assert eventually(eva, "kv get home.pulses") == "7"

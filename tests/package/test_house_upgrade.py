@@ -14,9 +14,11 @@ from distribution.commands import ROOT, run, source_date
 from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, Host, check_rule
 from tests.package.podman import PROOF, eventually
 from tests.package.test_deb import later_package, native
+from tests.package.test_house_units import check_rule_of, log_in_eva
 from tests.support.releases import COMMITS, LAST_RELEASE, upcoming_version
 
-pytestmark = PROOF
+pytestmark = [*PROOF, pytest.mark.needs("git:history")]
+DROP_IN = "echo [Unit] | install -D -m 644 /dev/stdin /etc/systemd/system/kvnode-$(uname -n).service.d/override.conf"
 
 
 def released_package(release: str, folder: Path) -> Path:
@@ -29,32 +31,48 @@ def released_package(release: str, folder: Path) -> Path:
     return next(folder.glob(f"dist/kvnode_{release}-*.deb"))
 
 
-@pytest.mark.needs("git:history")
-def test_a_house_is_upgraded(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
-    release = LAST_RELEASE
-    shutil.copy(released_package(release, tmp_path / "released"), tmp_path / "kvnode.deb")
-    upcoming = upcoming_version()
-    shutil.copy(later_package(dist, upcoming), tmp_path / "later.deb")
+@pytest.fixture(scope="module")
+def packages(dist: Path, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
+    released = released_package(LAST_RELEASE, tmp_path_factory.mktemp("packages") / "released")
+    return released, later_package(dist, upcoming_version())
+
+
+@pytest.fixture
+def old_host(new_host: Callable[[str], Host], packages: tuple[Path, Path], tmp_path: Path) -> Callable[[str], Host]:
+    """Makes hosts with the last release, whose /mnt/later.deb is the upcoming one."""
+    for package, name in zip(packages, ("kvnode.deb", "later.deb"), strict=True):
+        shutil.copy(package, tmp_path / name)
+    return new_host
+
+
+def test_a_house_is_upgraded(old_host: Callable[[str], Host], tmp_path: Path) -> None:
+    """The attic has a unit for each program, and the cellar is compact."""
+    release, upcoming = LAST_RELEASE, upcoming_version()
     hosts = {"attic": {"gpio": {}}, "cellar": {"node": {"peer": f"{ADDRESSES['attic']}:27590"}}}
     (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": hosts, "address": HOUSE_ADDRESS}))
-    attic, cellar = new_host("attic"), new_host("cellar")
+    attic, cellar = old_host("attic"), old_host("cellar")
     attic("kv up /mnt/house --install; kv cluster invite cellar --file /mnt/cellar.invitation")
-    cellar("kv up /mnt/house --install --invitation /mnt/cellar.invitation")
+    cellar("kv up /mnt/house --install --compact --invitation /mnt/cellar.invitation")
     check_rule(cellar, attic)
     attic("kv set home.note kept; kv backup /mnt/attic.tar")
     attic.pulse(7)
 
     for host, other in ((cellar, attic), (attic, cellar)):
-        units, pids = host.units(), host.pids()
+        key = host(f"cat /var/lib/kvnode/{host.name}/key.pem")
+        agents = json.loads(host(f"kv get @.house.hosts.{host.name}"))["agents"]
+        host(DROP_IN)
         host(f"kv status | grep -x 'version {release}'")
-        assert "the house restarts" in host("apt-get install -y /mnt/later.deb")
+        said = host("apt-get install -y /mnt/later.deb")
+        assert "the house restarts" in said
+        assert "override.conf" in said
         eventually(host, f"kv status | grep -x 'version {upcoming}'")
         eventually(host, f"kv status | grep '{other.name}.*linked'")
         eventually(host, f"kv get @.house.health.{host.name}")
         eventually(other, f"kv status | grep '{host.name}.*linked.*{upcoming}'")
-        eventually(host, "! systemctl list-jobs | grep kv")  # the rules start last
-        assert host.pids().isdisjoint(pids)
-        assert host.units() == units
+        eventually(host, "! systemctl list-jobs | grep kv")
+        assert host.programs() == {"address", *agents}
+        assert host(f"cat /var/lib/kvnode/{host.name}/key.pem") == key
+        eventually(host, "kv doctor | grep 'override.conf no longer applies'; rm -r /etc/systemd/system/kvnode-*.d")
         check_rule(cellar, attic)
 
     for host in (attic, cellar):
@@ -69,3 +87,33 @@ def test_a_house_is_upgraded(new_host: Callable[[str], Host], dist: Path, tmp_pa
     eventually(cellar, f"grep -F {HOUSE_ADDRESS} /proc/net/fib_trie")
     attic.boot()
     check_rule(cellar, attic)
+
+
+@pytest.mark.parametrize("options", ["", "--compact"])
+def test_a_house_in_a_terminal_is_upgraded(old_host: Callable[[str], Host], tmp_path: Path, options: str) -> None:
+    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
+    attic = old_host("attic")
+    start = f"systemd-run --unit=terminal --property=KillMode=mixed --setenv=HOME=/root kv up /mnt/house {options}"
+
+    def sh(script: str) -> str:
+        return eventually(attic, f"export KV_NODE=unix:/root/.local/state/kvnode/attic.sock; {script}")
+
+    attic(start)
+    sh("kv set home.wet true; test $(kv get home.contact) = true; kv set home.note kept")
+    keys = sh("cat /root/.local/state/kvnode/attic/key.pem /root/.config/kvnode/admin/key.pem")
+    attic.pulse(7)
+    attic(f"systemctl stop terminal; apt-get install -y /mnt/later.deb; {start}")
+    sh(f"kv status | grep -x 'version {upcoming_version()}'; kv doctor")
+    sh("kv set home.wet false; test $(kv get home.contact) = false")
+    assert sh("kv get home.note; kv get home.pulses").split() == ["kept", "7"]
+    assert sh("cat /root/.local/state/kvnode/attic/key.pem /root/.config/kvnode/admin/key.pem") == keys
+
+
+def test_a_user_s_services_are_upgraded(old_host: Callable[[str], Host], tmp_path: Path) -> None:
+    attic = old_host("attic")
+    eva = log_in_eva(attic, tmp_path)
+    eva("kv up house --install; kv set home.note kept")
+    attic("apt-get install -y /mnt/later.deb")
+    eventually(eva, f"kv status | grep -x 'version {upcoming_version()}'")
+    check_rule_of(eva)
+    assert eva("cd .config/systemd/user; ls *.service; kv get home.note").split() == ["kvhouse-attic.service", "kept"]

@@ -68,5 +68,5 @@ def test_home_assistant_keeps_its_broker_across_a_reboot(
         with hass.running():
             hass.shows({"home.wet": "off", "home.pump": "off"})
             check_both_ways(hass, attic)
-            assert "kvagent-hass-house" in attic.units()
+            assert "hass/house" in attic.programs()
             eventually(attic, "kv doctor")

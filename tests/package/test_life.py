@@ -25,7 +25,7 @@ from tests.docs.test_files import PAGES, blocks
 from tests.package import hosts, podman, test_machines
 from tests.package.docker_machines import Machine, Switch, template_disk
 from tests.package.life_devices import PLUGS
-from tests.package.life_forms import ADAPTER, CompactHouse, Containers, Form, House, SeparateUnits
+from tests.package.life_forms import ADAPTER, Containers, Form, House, SeparateUnits
 from tests.package.podman import BASE, image_with
 from tests.package.test_deb import later_package
 
@@ -163,7 +163,7 @@ def later(dist: Path) -> Path:
 
 
 @pytest.mark.needs(*podman.NEEDED)
-@pytest.mark.parametrize("form", [SeparateUnits, House, CompactHouse])
+@pytest.mark.parametrize("form", [SeparateUnits, House])
 def test_a_machine_with_systemd(form, podman, new_host, later: Path, tmp_path: Path) -> None:
     shutil.copy(later, tmp_path / "later.deb")
     lan = podman("run", "--detach", f"--network={hosts.NETWORK}", f"--ip={hosts.DEVICES}", BASE, "sleep", "infinity")

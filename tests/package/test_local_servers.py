@@ -31,8 +31,15 @@ FORMS = {
     "separate": "kv node install --secure --yes; "
     f"kv set agent.onewire.attic.heater {shlex.quote(json.dumps(ENTRY))}; kv agent install onewire attic",
     "house": "kv up /mnt/house --install",
-    "compact": "kv up /mnt/house --install --compact",
 }
+AGENTS = {"separate": "kvagent-onewire-attic", "house": "kvhouse-attic"}
+LATE_SERVER = r"""
+printf '[Unit]\nAfter=kvhouse-attic.service kvagent-onewire-attic.service\n' |
+    install -D -m 644 /dev/stdin /etc/systemd/system/owserver.service.d/late.conf
+systemctl daemon-reload
+"""
+"""The server waits for kvnode, as Zigbee2MQTT does for the broker. So systemd by itself would stop the server first."""
+STARTED = "systemctl show --property=ActiveEnterTimestampMonotonic --value {}"
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -47,6 +54,7 @@ def test_owserver_outlasts_the_agent_and_is_kept_off_the_network(form, podman, n
         Path(adapter.path).chmod(0o666)
         host = new_host("attic", image_with(podman, tmp_path, "owserver", "sudo"), f"--volume={adapter.path}:/ttyBUS")
         host("sed -i 's,^.*server: FAKE.*,server: HA7E = /ttyBUS,' /etc/owfs.conf; systemctl restart owserver")
+        host(LATE_SERVER)
         host(FORMS[form])
         for _ in range(2):
             eventually(host, "kv set home.heater true", timeout_s=40)
@@ -54,6 +62,8 @@ def test_owserver_outlasts_the_agent_and_is_kept_off_the_network(form, podman, n
             host.power_off()
             assert not is_heating()
             host.boot()
+            assert int(host(STARTED.format(AGENTS[form]))) < int(host(STARTED.format("owserver")))
+            host("! journalctl --boot | grep -i 'ordering cycle'")
         finding = eventually(host, "kv doctor 2>&1 | grep -A4 'owserver listens on port 4304 of all addresses'")
         host(re.search(r"run (sudo systemctl [^;]*);", " ".join(finding.split()))[1])
         host.power_off()

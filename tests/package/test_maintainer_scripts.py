@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from distribution.deb import TEMPLATES
-from kvnode.service.unit import AgentUnit, Unit, steward_text
+from kvnode.service.unit import AgentUnit, HouseUnit, Unit
 
 pytestmark = pytest.mark.needs("systemctl")
 
@@ -29,9 +29,9 @@ def test_reinstalling_enables_the_units_that_were_enabled(tmp_path: Path, purged
     for unit in units:
         (folder / unit.file_name).write_text(unit.text())
     node, agent, deleted, _ = (unit.file_name for unit in units)
-    steward = "kvhouse-attic.service"
-    (folder / steward).write_text(steward_text("attic", program, {}, user=False))
-    subprocess.run(["systemctl", "--quiet", f"--root={tmp_path}", "enable", node, agent, deleted, steward], check=True)
+    house = "kvhouse-attic.service"
+    (folder / house).write_text(HouseUnit("attic", program).text())
+    subprocess.run(["systemctl", "--quiet", f"--root={tmp_path}", "enable", node, agent, deleted, house], check=True)
 
     def enabled() -> set[str]:
         return {link.name for link in folder.glob("*.wants/*")}
@@ -41,5 +41,5 @@ def test_reinstalling_enables_the_units_that_were_enabled(tmp_path: Path, purged
     assert not enabled()
     (folder / deleted).unlink()
     run_script(tmp_path, "postinst", "configure", "" if purged else "1.0")
-    assert enabled() == {node, agent, steward}
+    assert enabled() == {node, agent, house}
     assert not list((tmp_path / "etc/kvnode").iterdir())

@@ -225,10 +225,10 @@ def test_from_mosquitto_to_the_removal(walk: Walk) -> None:
     "moment",
     [
         "test -e /var/lib/kvnode/attic/key.pem",
-        "grep -q 'kv up' /etc/systemd/system/kvnode-attic.service",
-        "grep -q 'kv up' /etc/systemd/system/kvagent-mqtt.service",
+        "test -e /etc/systemd/system/kvhouse-attic.service",
+        "test -e /run/kvnode/attic.guests.json",
     ],
-    ids=["key", "node", "broker"],
+    ids=["key", "unit", "start"],
 )
 def test_an_interrupted_takeover_keeps_the_clients_and_can_be_finished(walk: Walk, moment: str) -> None:
     move(walk)

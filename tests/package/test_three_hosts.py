@@ -306,7 +306,7 @@ def test_a_house_takes_over_all_three(hosts: dict[str, Host]) -> None:
     attic, cellar, shed = hosts.values()
     attic("mkdir house; echo 'hosts: {attic: {}, cellar: {}, shed: {lead: false}}' > house/house.yaml")
     for host, following in ((attic, cellar), (cellar, shed), (shed, attic)):
-        typed(host, "kv up house --install" + " --compact" * (host is attic))
+        typed(host, "kv up house --install")
         check_cluster(hosts, password)
         shutil.copytree(host.root / "root/house", following.root / "root/house", dirs_exist_ok=True)
     typed(attic, "kv apply house --yes")

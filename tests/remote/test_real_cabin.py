@@ -64,11 +64,11 @@ def main(folder: Path) -> None:
     messages = start_phone()
     north = Host("north", "10.77.0.1", folder / "north", {"house.yaml": EMPTY})
     cabin = Host("cabin", "10.77.0.2", folder / "cabin", {"house.yaml": EMPTY})
-    assert north.up("--compact"), north.log
+    assert north.up(), north.log
     (north.card / "kvnode/admin/recovery-code").unlink()
     token = north.kv("user", "token", "owner", "sensor")
     north.kv("apply", "house", "--yes", "--invite", "cabin")
-    assert cabin.up("--compact", "--invitation", north.card / "cabin.invitation"), cabin.log
+    assert cabin.up("--invitation", north.card / "cabin.invitation"), cabin.log
 
     def publish(topic: str, value: bool) -> None:
         words = f"mosquitto_pub -i sensor -u owner -P {token} -q 1 -r -t {topic} -m {json.dumps(value)}"

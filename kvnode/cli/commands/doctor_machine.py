@@ -21,7 +21,8 @@ from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.needs import needs_of_node, node_label
 from kvnode.service.host_checks import HostFinding, examine, of_time_source
 from kvnode.service.installation import Installation, installed_units
-from kvnode.service.installed_unit import typed
+from kvnode.service.installed_unit import typed, typed_systemctl
+from kvnode.service.local_servers import ordering_drop_ins
 from kvnode.service.needs import ProgramNeeds
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ async def machine_findings(client: Client | None, config: NodeConfig | None, hou
     findings = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
     if client is None:  # otherwise the node has said it
         findings += of_time_source(system_time_source())
-    return [*findings, *_outdated_units(), *_nodes_beside_a_house(), *await _mismatches(client)]
+    return [*findings, *_outdated_units(), *_stale_drop_ins(), *_nodes_beside_a_house(), *await _mismatches(client)]
 
 
 def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
@@ -57,6 +58,20 @@ def _outdated_units() -> Iterator[HostFinding]:
         if calls and "adjtimex" not in calls:
             what = f"{unit.name} is from an earlier release, and cannot tell whether the clock has been set"
             yield HostFinding("info", "clock", what, f"run {unit.install_command()}")
+
+
+def _stale_drop_ins() -> Iterator[HostFinding]:
+    """Yield the drop-ins that release 1.0.0 has advised, or whose units a house has replaced."""
+    for file in ordering_drop_ins():
+        what = f"{file} delays the start of {file.parent.stem}, and can keep a service from starting"
+        way = f"run sudo rm {file} && sudo systemctl daemon-reload; kv agent install then prints its replacement"
+        yield HostFinding("warning", "programs", what, way)
+    for installation in Installation.all():
+        for house in (unit for unit in installation.nodes if unit.is_of_house):
+            edit = typed_systemctl(house.places, "edit", house.name)
+            for file in house.places.orphaned_drop_ins():
+                way = f"add what you still need with {edit}, and delete that file"
+                yield HostFinding("warning", "programs", f"{file} no longer applies, since a house is one service", way)
 
 
 def _nodes_beside_a_house() -> Iterator[HostFinding]:

@@ -5,7 +5,6 @@ a kind declares these in the file ``kind.toml`` beside its module, in a table wi
 
     [boiler]
     view = ["boilers.{name}.#"]
-    preload = true
     servers = ["ebusd.service"]
 
 A kind that declares no ``view`` there is imported, and its class is asked.
@@ -40,14 +39,20 @@ class KindFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     default_view: tuple[str, ...] = ()
     """Subtrees that a view gets whole, unless it names a part of them."""
     preload: bool = False
-    """True if its import starts no thread and opens nothing, so that the programs of a host can share it."""
+    """True if its import starts no thread and opens nothing, so that a host's programs can share a built-in kind."""
     servers: tuple[str, ...] = ()
     """The systemd units through which it may reach its devices. It stops before them, so ``fail_safe`` arrives."""
 
 
 def kinds_to_preload(names: set[str]) -> list[str]:
-    """Return those of these kinds that may be imported before a fork."""
-    return [entry.name for entry in installed(AGENTS) if entry.name in names and read_kind_file(entry).preload]
+    """Return those of these kinds that may be imported before a fork. A plug-in may be replaced meanwhile."""
+    built_in = (entry for entry in installed(AGENTS) if entry.name in names and is_built_in(entry.module))
+    return [entry.name for entry in built_in if read_kind_file(entry).preload]
+
+
+def is_built_in(module: str) -> bool:
+    """Return True if the kind in this module comes with kvnode."""
+    return module.startswith("kvagents.")
 
 
 def servers_of(*kinds: str) -> list[str]:

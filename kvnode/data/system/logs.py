@@ -23,6 +23,7 @@ import sys
 from collections import deque
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final, Literal, TextIO
 
 from kvnode.data.text.plural import counted
@@ -44,7 +45,7 @@ _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asc
 _RESERVED: Final = frozenset({"time", "level", "node", "agent", "logger", "message", "error"})
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 _PLAIN: Final = re.compile(r"[^\s\"'=]+")
-_FORMAT_VARIABLE: Final = "KVNODE_LOG_FORMAT"
+FORMAT_VARIABLE: Final = "KVNODE_LOG_FORMAT"
 _COLOURS: Final = {logging.DEBUG: "2", logging.WARNING: "33", logging.ERROR: "31", logging.CRITICAL: "1;31"}
 
 
@@ -63,7 +64,7 @@ def set_up_logging(
     what the first one set up.
     """
     stream = sys.stderr if stream is None else stream
-    formatter = _formatter_for(stream, os.environ.get(_FORMAT_VARIABLE, form) if form == "auto" else form, name, kind)
+    formatter = _formatter_for(stream, os.environ.get(FORMAT_VARIABLE, form) if form == "auto" else form, name, kind)
     handler = _handler(stream, formatter)
     handler.setFormatter(formatter)
     handler.set_name("kvnode")
@@ -91,14 +92,15 @@ def _formatter_for(stream: TextIO, form: str, name: str, kind: str) -> logging.F
 
 def _handler(stream: TextIO, formatter: logging.Formatter) -> logging.Handler:
     """Create the handler that writes to `stream`."""
-
-    def lost(count: int) -> str:
-        text = f"{counted(count, 'line')} of the log dropped here: the output was blocked"
-        level = {"levelno": logging.WARNING, "levelname": "WARNING"}
-        return formatter.format(logging.makeLogRecord({"name": __name__, "msg": text, **level}))
-
-    writer = writer_to(stream, lost)
+    writer = writer_to(stream, partial(line_for_lost, formatter))
     return logging.StreamHandler(stream) if writer is None else LineHandler(writer)
+
+
+def line_for_lost(formatter: logging.Formatter, count: int) -> str:
+    """Return the line that takes the place of dropped ones."""
+    text = f"{counted(count, 'line')} of the log dropped here: the output was blocked"
+    level = {"levelno": logging.WARNING, "levelname": "WARNING"}
+    return formatter.format(logging.makeLogRecord({"name": __name__, "msg": text, **level}))
 
 
 def dropped_lines() -> int:

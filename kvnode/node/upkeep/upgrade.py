@@ -21,6 +21,7 @@ from kvnode.data.upgrade import CLAIM, UpgradeState
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError
+from kvnode.service.manager import PIPE_VARIABLE
 
 POLL_S: Final = 0.2
 TRIAL_TIMEOUT_S: Final = 120.0
@@ -92,7 +93,8 @@ class Upgrader:
     async def _check_restart(self) -> None:
         if not self._durable and not self._driver.replica.reachable():
             raise CannotRestart("it keeps its values in memory and has no peer, so a restart would lose them")
-        await _trial([*own_command(), "--show-config"])
+        if PIPE_VARIABLE not in os.environ:  # a house starts whatever its files say
+            await _trial([*own_command(), "--show-config"])
 
     async def _catch_up(self) -> None:
         """Wait until all members are reachable, and this node has every change that they held at that moment."""

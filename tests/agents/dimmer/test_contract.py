@@ -164,7 +164,7 @@ values:
 """)
     server.start()
     try:
-        with house.up("--compact"):
+        with house.up():
             for lux, level in ((5, 100), (500, 0)):
                 house.kv("set", "garden.lux", lux)
                 house.until("home.door", level)

@@ -34,7 +34,7 @@ def test_each_board_that_cannot_be_used_has_one_error_that_says_why(real_house: 
         for board in boards.values():
             board.start()
             stack.callback(board.stop)
-        stack.enter_context(house.up("--compact"))
+        stack.enter_context(house.up())
         house.until("home.good.level", 1)
         house.kv("set", "home.good.level", "5")
         wait_for(lambda: boards["good"].level == 5, "the command")

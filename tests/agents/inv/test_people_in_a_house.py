@@ -34,7 +34,7 @@ def message(kind: str, **fields: Any) -> dict[str, Any]:
 def test_people_come_and_go(real_house: RealHouse, monkeypatch: pytest.MonkeyPatch):
     house = real_house
     house.write(HOUSE)
-    with house.up("--compact"):
+    with house.up():
         house.log_in()
         house.until("home.people.mia", False)
         house.kv("set", "home.mia_at_home", "on")

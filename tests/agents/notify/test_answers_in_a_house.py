@@ -60,7 +60,7 @@ def test_telegram_and_the_page(real_house: RealHouse):
     with LocalServer(telegram) as server:
         channels = {f"notify.house.chat{chat}": {"telegram": chat, "server": server.url} for chat in (1, 2)}
         write_house(house, channels, server.host, {"token": TOKEN})
-        with house.up("--compact"):
+        with house.up():
             open_garage(house)
             wait_for(lambda: len(telegram.messages) == 2, "both messages")
             first, second = telegram.messages

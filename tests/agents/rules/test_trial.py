@@ -87,7 +87,7 @@ def test_the_page_shows_the_report_and_a_hand_over_outlasts_a_restart_and_a_rena
             wait_for(lambda: bus.say("2/0/1", DPTBinary(1)) or has_effect(), "the effect of a press")
 
         house.write(ON_KNX.replace("GATEWAY", bus.address))
-        with house.up("--compact"), launch() as browser, new_tab(browser, house.url) as tab:
+        with house.up(), launch() as browser, new_tab(browser, house.url) as tab:
             house.until("home.lamp", False)
             house.until("@.rules.house.hall", lambda state: "tried" in str(state["sets"]))
             bus.say("2/0/1", DPTBinary(1))
@@ -97,11 +97,11 @@ def test_the_page_shows_the_report_and_a_hand_over_outlasts_a_restart_and_a_rena
             expect(tab.page.get_by_role("region", name="house.hall")).to_contain_text("Agreed 0 times of 1")
             assert "home.lamp: the house did nothing, kvnode would have set true" in house.kv("trial", "report")
         assert writes() == []
-        with house.up("--compact"):
+        with house.up():
             house.kv("trial", "hand-over", "hall", "--yes")
             house.kv("rename", "home.lamp", "home.light", "--yes")
         bus.house.telegrams.clear()
-        with house.up("--compact"):
+        with house.up():
             presses_until(lambda: (lamp, DPTBinary(1)) in writes())
 
 
@@ -109,9 +109,9 @@ def test_the_page_shows_the_report_and_a_hand_over_outlasts_a_restart_and_a_rena
 def test_kv_up_obeys_a_new_trial_line_and_mentions_other_edits(real_house: RealHouse) -> None:
     house, helpers = real_house, "values:\n  home.away: {kind: switch}\n"
     house.write(helpers)
-    with house.up("--compact"):
+    with house.up():
         assert "trial" not in house.kv("status")
     house.write(f"trial: true\n{helpers}  home.guests: {{kind: switch}}\n")
-    with house.up("--compact"):
+    with house.up():
         assert house.kv("status").startswith("this is a trial")
         assert "kv up applies no edits" in house.log

@@ -57,7 +57,7 @@ def house() -> Iterator[RealHouse]:
     with TemporaryDirectory(prefix="kv") as root, ExitStack() as stack:
         house = RealHouse(Path(root))
         house.write(HOUSE)
-        stack.enter_context(house.up("--compact"))
+        stack.enter_context(house.up())
         plugs = stack.enter_context(plugs_at(house))
         for _ in range(3):
             plugs.pair()

@@ -46,7 +46,7 @@ def running_house():
         try:
             house = RealHouse(Path(root))
             house.write(HOUSE.replace("GATEWAY", re.search(r"[\d.]+:\d+", bus.stdout.readline())[0]))
-            with house.up("--compact"):
+            with house.up():
                 house.until(POSITION, 100)
                 yield house
         finally:

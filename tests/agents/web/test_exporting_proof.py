@@ -17,7 +17,7 @@ values:
 def test_a_week_and_a_scene_are_exported(real_house):
     house = real_house
     house.write(HOUSE)
-    with house.up("--compact"):
+    with house.up():
         house.log_in()
         week = {"path": "home.den.goal", "week": {"mon": {"06:00": 20}}, "zone": "Europe/Berlin"}
         house.page("POST", "calls/rules.week", week)

@@ -77,7 +77,7 @@ def test_a_house_is_set_up_without_a_terminal(real_house, chromium):
     house.write(f"agents: {{esphome: {{discovery: false}}}}\nvalues: {json.dumps(values)}\n")
     board.start()
     try:
-        with house.up("--compact"), new_tab(chromium, house.url, viewport=PHONE) as tab:
+        with house.up(), new_tab(chromium, house.url, viewport=PHONE) as tab:
             tab.open(owners_link(house))
             expect(button(tab.open("#/setup"), "Enter the key")).to_be_visible()
             tab.check("first-setup")
@@ -86,7 +86,7 @@ def test_a_house_is_set_up_without_a_terminal(real_house, chromium):
             port, login = re.fullmatch(r"https://[^/]+:(\d+)/(#login=Eva:.+)", invite_a_phone(tab)).groups()
 
         with (
-            house.up("--compact"),
+            house.up(),
             new_tab(chromium, f"https://127.0.0.1:{port}/", viewport=PHONE, ignore_https_errors=True) as phone,
         ):
             house.kv("set", "home.porch.level", "5")

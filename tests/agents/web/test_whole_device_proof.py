@@ -40,7 +40,7 @@ def running(house):
     with subprocess.Popen(command, env=house.env, stdout=subprocess.PIPE, text=True) as bus:
         try:
             house.write(HOUSE.replace("GATEWAY", bus.stdout.readline().split()[-1]))
-            with house.up("--compact"), sync.connect(house.address, patient=True) as kv:
+            with house.up(), sync.connect(house.address, patient=True) as kv:
                 house.until(f"{LAMP}.switch", False)
                 house.log_in()
                 yield kv

@@ -46,7 +46,7 @@ def owners_link(house):
 def test_all_readers_name_the_fail_safe_value_of_an_ended_lease(real_house, chromium):
     house = real_house
     house.write(HOUSE)
-    with house.up("--compact"):
+    with house.up():
         login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
         with Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway:
             lamp = gateway.join(LAMP, "Lamp")
@@ -75,7 +75,7 @@ def test_all_readers_name_the_fail_safe_value_of_an_ended_lease(real_house, chro
 def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
     house = real_house
     house.write(HOUSE)
-    with house.up("--compact"):
+    with house.up():
         login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
         with Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway:
             lamp, window = gateway.join(LAMP, "Lamp"), gateway.join(CONTACT, "Window")
@@ -130,7 +130,7 @@ def test_a_refusal_closes_with_its_cause_or_a_restart(real_house):
     def wait_until(*, is_open):
         wait_for(lambda: ("refused" in house.kv("errors", code=None)) == is_open, "the error")
 
-    with house.up("--compact"):
+    with house.up():
         login = house.mqtt_login("sensor", "garden")
         publish(house, login, "shed/temp", "5")
         wait_until(is_open=True)
@@ -144,14 +144,14 @@ def test_a_refusal_closes_with_its_cause_or_a_restart(real_house):
         wait_until(is_open=False)
         publish(house, login, "roof/temp", "5")
         wait_until(is_open=True)
-    with house.up("--compact"):
+    with house.up():
         wait_until(is_open=False)
 
 
 def test_a_lamp_is_adopted_replaced_and_removed_on_the_page(real_house, chromium):
     house = real_house
     house.write("agents: {mqtt: {}}\n")
-    with house.up("--compact"):
+    with house.up():
         login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
         with (
             Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway,

@@ -64,7 +64,7 @@ def _run_command(kind: AgentKind[Any]) -> click.Command:
 
 
 _PATH: Final = PathParam()
-_MODULES: Final = {"install": "install", "uninstall": "install", "new": "new", "simulate": "simulate", "take": "take"}
+_MODULES: Final = {"uninstall": "install"} | {name: name for name in ("install", "new", "restart", "simulate", "take")}
 """Each agent's service runs through this module, so it imports what the other commands need only on demand."""
 
 agent: Final = AgentGroup(

@@ -8,11 +8,13 @@ import logging
 import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from typing import Final
 
 import anyio
 from anyio.abc import TaskGroup
+
+from kvnode.service.stop_order import LAST_CALL, Turn, stay_if_called
 
 log: Final = logging.getLogger(__name__)
 
@@ -32,17 +34,18 @@ def run_loop(main: Callable[[], Awaitable[None]]) -> None:
 
 
 @asynccontextmanager
-async def until_signal(wait_for_turn: Callable[[], Awaitable[None]] | None = None) -> AsyncIterator[TaskGroup]:
+async def until_signal(turn: Turn | None = None) -> AsyncIterator[TaskGroup]:
     """Yield a task group. The end of the block waits for SIGINT or SIGTERM, and its turn, then cancels the tasks."""
-    with anyio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
-        async with anyio.create_task_group() as tasks:
+    with anyio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, LAST_CALL) as signals:
+        async with nullcontext() if turn is None else turn.held(), anyio.create_task_group() as tasks:
             tasks.start_soon(_freeze_start)
             yield tasks
             number = await anext(signals)
             log.info("ending", extra={"signal": signal.Signals(number).name})
-            if wait_for_turn is not None:
-                await wait_for_turn()
+            if turn is not None:
+                await turn.wait(number)
             tasks.cancel_scope.cancel()
+        await stay_if_called(number, signals)
 
 
 async def _freeze_start() -> None:

@@ -18,7 +18,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.logs import set_up_logging
 from kvnode.data.system.versions import installed_version
-from kvnode.service.manager import ServiceManager, running_status
+from kvnode.service.manager import ServiceManager
 from kvnode.service.stages import Stage
 from kvnode.service.stop_order import Turn
 from kvnode.service.watchdog import show_progress
@@ -42,12 +42,13 @@ class Launch:
 
     async def _until_signal(self) -> None:
         kind, _, name = self.name.partition("/")
-        turn = Turn(Stage.of(kind, name))
-        async with turn.held(), until_signal(turn.wait) as tasks:
-            manager = ServiceManager()
-            manager.tell("READY=1", running_status(installed_version()))
-            tasks.start_soon(show_progress, manager)
-            tasks.start_soon(self.main)
+        manager = ServiceManager()
+        async with anyio.create_task_group() as watching:
+            watching.start_soon(show_progress, manager)
+            async with until_signal(Turn(Stage.of(kind, name))) as tasks:
+                manager.tell("READY=1", f"STATUS=kvnode {installed_version()}")
+                tasks.start_soon(self.main)
+            watching.cancel_scope.cancel()
 
 
 def run_server(name: str, log_level: str, main: Callable[[], Awaitable[None]]) -> int:

@@ -130,7 +130,7 @@ def test_each_of_twenty_automations_acts_at_its_device(real_house: RealHouse, tm
         house.kv(*shlex.split(re.search("kv (hass adopt --url .*)", text)[1]))
 
         end_trial(house.folder)
-        stack.enter_context(house.up("--compact"))
+        stack.enter_context(house.up())
         house.until("home.sensor.mains", 1)
         house.until("home.sensor.depth", 3)
         house.until("@.status.agent.hass.house", lambda status: "allows" in status)

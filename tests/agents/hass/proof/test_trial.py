@@ -266,9 +266,9 @@ def test_a_trial_switches_nothing_finds_the_differences_and_hands_over(real_hous
     with ExitStack() as stack:
         stack.enter_context(only_loopback())
         both = TwoControllers(stack, house, tmp_path)
-        with house.up("--compact"):
+        with house.up():
             both.adopt_zigbee()
-        with house.up("--compact"), ExitStack() as clues:
+        with house.up(), ExitStack() as clues:
             clues.callback(lambda: print(house.kv("trial", "report"), house.kv("errors", code=None)))  # noqa: T201 - pytest shows it
             house.log_in()
             both.wait_until_ready()

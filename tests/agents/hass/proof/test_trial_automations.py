@@ -49,7 +49,7 @@ def test_automations_are_turned_off_and_stay_off(real_house: RealHouse, tmp_path
         (house.folder / "secrets.yaml").chmod(0o600)
         with hass.running():
             house.kv("hass", "adopt", "--url", hass.url, "--into", ".")
-            with house.up("--compact"):
+            with house.up():
                 hand_over_and_end(hass, house)
 
 

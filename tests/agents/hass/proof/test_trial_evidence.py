@@ -176,7 +176,7 @@ def test_the_report_singles_out_the_wrong_rules(
         entries = {f"rules.{sort}": {} for sort in wrong}
         entries |= {f"rules.{sort}.{name}": rule for sort in wrong for name, rule in (rules | wrong[sort]).items()}
         house.write(json.dumps({"agents": entries}), "mistakes.yaml")
-        stack.enter_context(house.up("--compact"))
+        stack.enter_context(house.up())
         house.until("@.status.agent.hass.house", lambda status: "allows" in status)
         for sort in ("house", *wrong):
             house.until(f"@.rules.{sort}.a_template", lambda state: "edges" in state)

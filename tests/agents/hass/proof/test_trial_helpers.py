@@ -78,7 +78,7 @@ def test_the_import_is_true_and_each_helper_has_one_value(real_house: RealHouse,
         (house.folder / "secrets.yaml").chmod(0o600)
         with hass.running():
             house.kv("hass", "adopt", "--url", hass.url, "--into", ".")
-            with house.up("--compact"):
+            with house.up():
                 share_helpers(hass, house)
 
 

@@ -1,4 +1,4 @@
-"""Programs as tasks of one process: the broker with the ``mqtt`` agents, or with ``--compact`` all that drive no bus.
+"""Programs as tasks of one process: the node, the broker, the watcher, and the agents that drive no bus.
 
 Each program reaches the node through its own socket, with its own rights. They share only the interpreter, the
 imported modules and the event loop. The process reads its lineup from a file, and again at SIGHUP.
@@ -13,10 +13,8 @@ import os
 import signal
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from contextvars import ContextVar
+from contextlib import asynccontextmanager
 from functools import partial
-from importlib import import_module
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Final
 
@@ -27,18 +25,20 @@ from anyio.abc import TaskGroup
 from kvagents.framework.errors import CannotServe
 from kvagents.framework.running.process import run_loop
 from kvagents.framework.running.server import Launch
-from kvhouse.host.lineup import BROKER, NODE, Description, Lineup, decoded
+from kvhouse.host.lineup import NODE, Description, Lineup, decoded
 from kvhouse.programs.launching import BadOption, launch_of, node_settings
-from kvhouse.runtime.supervisor import next_pause_s
+from kvhouse.runtime.shared_log import SharedLog
+from kvhouse.runtime.supervisor import UPGRADE, next_pause_s
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.processes import Process, ending
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
 from kvnode.data.system.descriptors import have_descriptors
-from kvnode.data.system.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
+from kvnode.data.system.logs import set_up_logging
+from kvnode.data.system.versions import installed_version, version_on_disk
 from kvnode.node.errors import StartError
 from kvnode.service.manager import ServiceManager
 from kvnode.service.stages import Stage
-from kvnode.service.stop_order import Turn, wait_for_turn
+from kvnode.service.stop_order import LAST_CALL, Turn, stay_if_called
 from kvnode.service.unit import PROGRAM_WATCHDOG_S
 from kvnode.service.watchdog import show_progress
 
@@ -47,13 +47,8 @@ if TYPE_CHECKING:
 
 log: Final = logging.getLogger("kvnode.house")
 
-
-_CURRENT: Final[ContextVar[Launch | None]] = ContextVar("program", default=None)
-"""The program that a task belongs to. None is the one that hosts the others."""
-
 Tell = Callable[[str, Process], None]
 """Takes the state of a program, for the health report."""
-Hosting = Callable[[Tell], AbstractAsyncContextManager[None]]
 
 
 async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: Callable[[], bool], tell: Tell) -> None:
@@ -82,29 +77,32 @@ async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: C
 
 
 class Guests:
-    """The programs that run beside the node or the broker, in `tasks`."""
+    """The programs that run beside the node, in `tasks`."""
 
-    def __init__(self, tasks: TaskGroup, tell: Tell = lambda name, process: None) -> None:
+    def __init__(self, tasks: TaskGroup, logs: SharedLog, tell: Tell = lambda name, process: None) -> None:
         self._tasks: Final = tasks
+        self._logs: Final = logs
         self._tell: Final = tell
         self._running: Final[dict[str, tuple[anyio.CancelScope, anyio.Event]]] = {}
 
-    def start(self, name: str, program: Launch) -> None:
-        """Keep a program running."""
+    def start(self, name: str, program: Launch, log_name: str) -> None:
+        """Keep a program running. `log_name` is its identifier in the journal."""
         self._running[name] = anyio.CancelScope(), anyio.Event()
-        self._tasks.start_soon(self._keep, name, program, *self._running[name])
+        self._tasks.start_soon(self._keep, name, program, log_name)
 
     async def stop(self, names: Collection[str]) -> None:
         """Stop programs, and wait for them."""
-        stopping = [self._running.pop(name) for name in names]
+        stopping = [self._running[name] for name in names]
         for scope, _ in stopping:
             scope.cancel()
         for _, ended in stopping:
             await ended.wait()
+        for name in names:
+            del self._running[name]
 
-    async def _keep(self, name: str, program: Launch, scope: anyio.CancelScope, ended: anyio.Event) -> None:
-        _CURRENT.set(program)
-        with scope:
+    async def _keep(self, name: str, program: Launch, log_name: str) -> None:
+        scope, ended = self._running[name]
+        with self._logs.of_program(program, log_name), scope:
             await _restarting(name, program.main, lambda: False, self._tell)
         ended.set()
 
@@ -124,11 +122,17 @@ async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
             watching.start_soon(partial(show_progress, ServiceManager(), computing_s=PROGRAM_WATCHDOG_S))
         has_served = True
 
+    def restart() -> None:
+        if version_on_disk() == installed_version():
+            stop.set()
+        else:  # only a new supervisor imports the new code
+            ServiceManager().tell(UPGRADE)
+
     async def main() -> None:
         nonlocal stop
         stop = anyio.Event()
         if is_wanted:
-            await run_node(config, ready=ready, stop=stop, restart=stop.set)
+            await run_node(config, ready=ready, stop=stop, restart=restart)
 
     async with anyio.create_task_group() as watching:
         async with anyio.create_task_group() as tasks:
@@ -139,19 +143,7 @@ async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
         watching.cancel_scope.cancel()
 
 
-@asynccontextmanager
-async def _broker_running(broker: Launch, tell: Tell) -> AsyncIterator[None]:
-    async with anyio.create_task_group() as tasks:
-        tell(BROKER, Process(os.getpid()))
-        manager = ServiceManager()
-        manager.tell("READY=1")
-        tasks.start_soon(show_progress, manager)
-        tasks.start_soon(broker.main)
-        yield
-        tasks.cancel_scope.cancel()
-
-
-async def _serve(host: str, hosting: Hosting, file: FilePath) -> None:
+async def _serve(config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
     running: dict[str, Description] = {}
     states: dict[str, Process] = {}
     socket = _lineup_in(file).socket
@@ -166,9 +158,9 @@ async def _serve(host: str, hosting: Hosting, file: FilePath) -> None:
             await guests.stop(gone)
             for name in gone:
                 del running[name]
-        for name in wanted.keys() - running.keys() - {host}:
+        for name in wanted.keys() - running.keys() - {NODE}:
             try:
-                guests.start(name, launch_of(wanted[name]))
+                guests.start(name, launch_of(wanted[name]), wanted[name].service)
                 running[name] = wanted[name]
             except BadOption as error:
                 complain(f"{name} cannot start: {error}")
@@ -178,20 +170,21 @@ async def _serve(host: str, hosting: Hosting, file: FilePath) -> None:
     async def stop(stage: Stage) -> None:
         await guests.stop([name for name, program in running.items() if program.stage is stage])
 
-    with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
-        async with hosting(tell), anyio.create_task_group() as tasks:
-            guests = Guests(tasks, tell)
+    with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP, LAST_CALL) as signals:
+        async with _node_running(config, tell), anyio.create_task_group() as tasks:
+            guests = Guests(tasks, logs, tell)
             agents = Turn(Stage.AGENT)
             rules = Turn(Stage.RULES)
             async with agents.held():
                 async with rules.held():
                     await follow(_lineup_in(file).shared())
-                    while await anext(signals) == signal.SIGHUP:
+                    while (number := await anext(signals)) == signal.SIGHUP:
                         await follow(_lineup_in(file).shared())
                     agents.is_stopping = rules.is_stopping = True
                     await stop(Stage.RULES)
                 await stop(Stage.AGENT)
-            await wait_for_turn(Stage.NODE)  # for the programs that have processes of their own
+            await stay_if_called(number, signals)
+            await Turn(Stage.NODE).wait(number)  # for the programs that have processes of their own
             await stop(Stage.SERVER)
 
 
@@ -199,68 +192,19 @@ def _lineup_in(file: FilePath) -> Lineup:
     return decoded(file.read_bytes())
 
 
-class _ByProgram(logging.Formatter):
-    """Gives each line the name and the log level of the program whose task wrote it."""
-
-    def __init__(self, node: TextFormatter | JsonFormatter, node_level: str) -> None:
-        super().__init__()
-        self._node: Final = node
-        self._node_level: Final = node_level
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        """Return True if the program logs at this level."""
-        program = _CURRENT.get()
-        level = self._node_level if program is None else program.log_level
-        return record.levelno >= logging.getLevelNamesMapping()[level.upper()]
-
-    def format(self, record: logging.LogRecord) -> str:
-        """Format a record under the program's name."""
-        program = _CURRENT.get()
-        return (self._node if program is None else self._node.for_agent(program.name)).format(record)
-
-
-def log_apart(handler: logging.Handler, node_level: str, *, has_debug: bool) -> None:
-    """Make the node's log handler serve the other programs too. `has_debug` means that one logs at that level."""
-    assert isinstance(handler.formatter, (TextFormatter, JsonFormatter))
-    by_program = _ByProgram(handler.formatter, node_level)
-    handler.setFormatter(by_program)
-    handler.addFilter(by_program)
-    for name in LOGGERS:
-        logging.getLogger(name).setLevel(logging.DEBUG if has_debug else logging.INFO)
-
-
-def _prepare_node(node: Description) -> tuple[logging.Handler, str, Hosting]:
-    """Return the log handler, the log level, and a context in which the node runs. Raises BadOption."""
-    with suppress(ModuleNotFoundError):
-        import_module("aiohttp")  # before the web server, which leaves out what the clients of agents need
-    settings = node_settings(node)
+def main(file: FilePath) -> None:
+    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
+    try:
+        settings = node_settings(_lineup_in(file).programs[NODE])
+    except BadOption as error:
+        raise CliError(str(error), Exit.USAGE) from None
     config = settings.config
     handler = set_up_logging(config.log.level, config.log.format, name=config.name)
     for warning in settings.warnings:
         log.warning(warning)
-    have_descriptors(2 * config.limits.max_connections)  # as many again for the servers' clients
-    return handler, config.log.level, partial(_node_running, config)
-
-
-def _prepare_broker(program: Description) -> tuple[logging.Handler, str, Hosting]:
-    broker = launch_of(program)
-    handler = set_up_logging(broker.log_level, name=broker.name, kind="agent")
-    return handler, broker.log_level, partial(_broker_running, broker)
-
-
-def main(file: FilePath) -> None:
-    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until the loop takes it; the file is read after that
-    programs = _lineup_in(file).shared()
-    host, prepare = (NODE, _prepare_node) if NODE in programs else (BROKER, _prepare_broker)
+    have_descriptors(2 * config.limits.max_connections)  # as many again for the broker's clients
     try:
-        handler, level, hosting = prepare(programs[host])
-    except BadOption as error:
-        raise CliError(str(error), Exit.USAGE) from None
-    levels = [level, *(one.options.get("log-level") for one in programs.values())]
-    log_apart(handler, level, has_debug="debug" in levels)
-    try:
-        run_loop(partial(_serve, host, hosting, file))
+        run_loop(partial(_serve, config, SharedLog(handler, config.log.level), file))
     except* (StartError, CannotServe) as errors:
         raise CliError(str(unwrap(errors))) from None
     finally:

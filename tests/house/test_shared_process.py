@@ -11,7 +11,8 @@ import pytest
 import trio.testing
 
 from kvagents.framework.running.server import Launch
-from kvhouse.runtime.compact import Guests, log_apart
+from kvhouse.runtime.shared import Guests
+from kvhouse.runtime.shared_log import SharedLog
 from kvnode.data.system.logs import set_up_logging
 
 log = logging.getLogger("kvagents.guest")
@@ -20,9 +21,9 @@ log = logging.getLogger("kvagents.guest")
 @asynccontextmanager
 async def running(programs: list[Launch]):
     async with anyio.create_task_group() as tasks:
-        guests = Guests(tasks)
+        guests = Guests(tasks, SharedLog(set_up_logging("info", name="attic"), "info"))
         for program in programs:
-            guests.start(program.name, program)
+            guests.start(program.name, program, program.name)
         yield
         await guests.stop([program.name for program in programs])
 
@@ -70,7 +71,6 @@ def test_each_program_logs_under_its_own_name_and_level(capsys: pytest.CaptureFi
             log.info("ready")
 
     guests = [Launch("rules/house", "debug", main), Launch("web", "warning", main)]
-    log_apart(set_up_logging("info", name="attic"), "info", has_debug=True)
     anyio.run(host)
     lines = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     assert [(line.get("agent") or line["node"], line["message"]) for line in lines] == [
@@ -79,3 +79,4 @@ def test_each_program_logs_under_its_own_name_and_level(capsys: pytest.CaptureFi
         ("web", "trouble"),
         ("attic", "ready"),
     ]
+    assert not log.isEnabledFor(logging.DEBUG)

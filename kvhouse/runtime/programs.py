@@ -1,0 +1,137 @@
+"""Runs the programs of a lineup: the shared process, and a process for each of the others."""
+
+from __future__ import annotations
+
+import math
+import os
+import signal
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from importlib import import_module
+from pathlib import Path as FilePath
+from typing import Final
+
+from kvhouse.host.lineup import NODE, SHARED, Description, Lineup
+from kvhouse.runtime.privileges import become_user_of
+from kvhouse.runtime.supervisor import Program, Supervisor, reporting
+from kvhouse.upkeep import processes
+from kvhouse.upkeep.processes import Process
+from kvnode.cli.errors import CliError
+from kvnode.data.system.logs import FORMAT_VARIABLE
+from kvnode.data.system.versions import installed_version
+from kvnode.service.local_node import is_served
+from kvnode.service.stop_order import GROUP_VARIABLE
+from kvnode.service.unit import PROGRAM_START_S, PROGRAM_WATCHDOG_S, SHARED_WATCHDOG_S
+
+_COMMON: Final = (
+    "anyio._backends._asyncio",
+    "cryptography.hazmat.backends.openssl.backend",
+    "cryptography.hazmat.primitives.asymmetric.ec",
+    "kvagents.framework.driving.drive",
+    "kvagents.framework.running.run",
+    "kvhouse.programs.launching",
+    "kvnode.client.follow",
+    "kvnode.client.trust",
+    "sqlite3",
+    "uvloop",
+)
+"""Most programs need these modules. Importing them before the fork saves memory and time."""
+
+
+def import_shared(kinds: Collection[str] = ()) -> None:
+    """Import the common modules, and the kinds that allow it. Otherwise the steward and the agent would each do so."""
+    from kvagents.framework.running import registry
+    from kvnode.data.system.kind_files import kinds_to_preload
+
+    for name in _COMMON:
+        with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
+            import_module(name)
+    for kind in kinds_to_preload(set(kinds)):
+        with suppress(registry.RegistryError):  # the steward reports that
+            registry.load(kind, to_plan=True)
+    installed_version()  # cached now, because the programs run what was installed at this moment
+
+
+def _run_alone(program: Description) -> int:
+    from kvhouse.programs import launching
+
+    if program.log_format:
+        os.environ[FORMAT_VARIABLE] = program.log_format
+    return launching.run(program)
+
+
+def _run_shared(file: FilePath) -> None:
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until its loop takes it; the file is read after that
+    from kvhouse.runtime import shared
+
+    shared.main(file)
+
+
+class Programs:
+    """The running programs of a host."""
+
+    def __init__(self, supervisor: Supervisor) -> None:
+        self._supervisor: Final = supervisor
+        self._running: Final[dict[str, tuple[Description, Program]]] = {}
+        self.lineup: Lineup | None = None
+        supervisor.on_change = self._publish
+        os.environ[GROUP_VARIABLE] = os.urandom(8).hex()
+
+    def _publish(self, _: Sequence[Program]) -> None:
+        if self.lineup is not None:
+            running = {name: program.process() for name, (_, program) in self._running.items()}
+            processes.save(self.lineup.socket, processes.SUPERVISED, running)
+
+    def follow(self, wanted: Lineup) -> dict[str, int | None]:
+        """Stop and start programs until these run, and return their processes. The lineup must have been saved.
+
+        The first call waits for the node. Raises CliError if that cannot start, or Stopped.
+        """
+        is_first = self.lineup is None
+        self.lineup = wanted
+        by_process = {SHARED: wanted.programs[NODE]}
+        by_process |= {name: one for name, one in wanted.programs.items() if not one.is_shared}
+        self._stop([name for name, (description, _) in self._running.items() if by_process.get(name) != description])
+        if SHARED in self._running and (pid := self._running[SHARED][1].pid) is not None:
+            os.kill(pid, signal.SIGHUP)
+        for name, description in by_process.items():
+            if name not in self._running:
+                program = _program(name, description, wanted)
+                self._running[name] = description, program
+                self._supervisor.start(program)
+                if name == SHARED and is_first:
+                    self._supervisor.wait_until(program, partial(is_served, FilePath(wanted.socket)), "the node")
+        return {name: self._running[wanted.process_of(name)][1].pid for name in wanted.programs}
+
+    def wait_for_guest(self, name: str, is_ready: Callable[[], bool]) -> None:
+        """Wait for a program of the shared process. Raises CliError if it fails first, or Stopped."""
+        assert self.lineup is not None
+        socket = self.lineup.socket
+
+        def is_settled() -> bool:
+            if processes.load(socket, processes.GUESTS).get(name, Process()).failure:
+                raise CliError(f"the {name} cannot start; see the messages above")
+            return is_ready()
+
+        self._supervisor.wait_until(self._running[SHARED][1], is_settled, f"the {name}")
+
+    def _stop(self, names: Collection[str]) -> None:
+        """Programs of one stage need not find out whether others stop too, which takes time."""
+        stopping = [self._running.pop(name) for name in names]
+        stages = {description.stage for description, _ in stopping}
+        number = signal.SIGINT if len(stages) == 1 else signal.SIGTERM
+        self._supervisor.stop([program for _, program in stopping], number)
+
+
+def _program(name: str, description: Description, lineup: Lineup) -> Program:
+    is_shared = name == SHARED
+    main = partial(_run_shared, lineup.file) if is_shared else partial(_run_alone, description)
+    return Program(
+        name,
+        partial(reporting, main),
+        prepare=partial(become_user_of, description),
+        log_name=description.service,
+        watchdog_s=SHARED_WATCHDOG_S if is_shared else PROGRAM_WATCHDOG_S,
+        start_s=math.inf if is_shared else PROGRAM_START_S,
+    )
