@@ -12,6 +12,8 @@ from distribution.commands import ROOT, run
 CACHE = ROOT.joinpath("build/docker").resolve()
 LOCK = ROOT / "distribution/requirements.lock"
 PACKAGES = "ca-certificates,libnss-mdns,nginx,python3,python3-venv,tzdata"
+DEBIANS_PYTHON = "/usr/bin/python3.11"
+"""The machines and the images run this one, whichever runs the tests."""
 
 
 def engine_programs() -> Path:
@@ -55,7 +57,7 @@ def wheels() -> Path:
     folder = CACHE / f"pip-{hashlib.sha256(tools.read_bytes()).hexdigest()[:12]}/wheels"
     if not folder.exists():
         partial = folder.with_name("partial")
-        build = (sys.executable, "-m", "pip", "wheel", "--wheel-dir", partial)
+        build = (sys.executable, "-m", "pip", "--python", DEBIANS_PYTHON, "wheel", "--wheel-dir", partial)
         run(*build, "--no-deps", "--requirement", LOCK)
         run(*build, "--constraint", tools, "hatchling", "editables")
         partial.rename(folder)
