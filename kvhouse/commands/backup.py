@@ -50,9 +50,9 @@ async def backup(
 ) -> None:
     """Write a backup of this whole host to FILE, or with - to standard output, while it runs.
 
-    It holds the node's store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can
-    read it; keep it as safe as the keys themselves. If it is lost, run kv cluster secure --renew. The owner's login
-    link is not in it.
+    It holds the node's store, recorded series, the broker's sessions, all keys, the agents' secrets, and your own
+    agents' files. It names the packages of other plug-ins. Only you can read it; keep it as safe as the keys
+    themselves. If it is lost, run kv cluster secure --renew. The owner's login link is not in it.
     """
     from kvhouse.upkeep import archive
     from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
@@ -154,7 +154,7 @@ async def restore(
 
     The host must not have a node's store yet. The whole file is checked first, and no existing file is overwritten. The
     command then names the logins and pairings that are back, and prints a new login link for the owner and the commands
-    that start the host as it was. On a machine with containers, it starts them itself.
+    that add missing plug-ins and start the host as it was. On a machine with containers, it starts them itself.
     """
     from kvnode.cli.trust.owner_link import link_file
 
@@ -165,7 +165,8 @@ async def restore(
         layout, header = _restore(file, user, data, compose)
     data = data or layout.data
     _report_access(data)
-    steps = await _next_steps(layout, header, data)
+    start_steps = await _next_steps(layout, header, data)
+    steps = [*_plugin_steps(layout, header), *start_steps]
     link = link_file().read_text(encoding="utf-8").strip() if link_file().exists() else None
     lines = [printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)]
     if link is not None:
@@ -208,6 +209,24 @@ def _report_access(data: FilePath) -> None:
     stored = newest_values(str(data.absolute() / FILE_NAME), SUBTREES)
     for line in restored_access(access_list(trust, {path: unpacked(value) for path, value in stored.items()})):
         complain(line)
+
+
+def _plugin_steps(layout: Layout, header: Header) -> list[str]:
+    """Say which packages and libraries are missing, and return the commands that add them."""
+    from kvnode.service.installed_unit import typed
+    from kvnode.service.plugin_folder import PluginFolder
+    from kvnode.service.plugins import foreign_packages, package_command
+
+    present = {package.name for package in foreign_packages()}
+    steps = []
+    for package in header.packages:
+        if package.name not in present:
+            complain(f"the plug-in {package.name} {package.version} is not installed; its agents wait for it")
+            steps.append(package_command(package.source))
+    for file in PluginFolder.of(layout.places).lacking_libraries():
+        complain(f"{file} is back, but its libraries are not installed")
+        steps.append(typed(layout.places, "plugins", "add", str(file)))
+    return list(map(printable, steps))
 
 
 async def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:
@@ -266,6 +285,7 @@ def _restore(
     from kvnode.cli.trust.owner_link import link_file
     from kvnode.service.install import Places
     from kvnode.service.installation import installer_for
+    from kvnode.service.plugin_folder import PluginFolder
     from kvnode.store.sqlite import FILE_NAME
 
     header = archive.read_header(file)
@@ -289,7 +309,7 @@ def _restore(
     beside = data or layout.places.state.parent  # /tmp may be too small
     beside.mkdir(mode=0o700 if data else 0o777, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".kv-restore-", dir=beside) as scratch, store_errors():
-        archive.restore_backup(file, folders, FilePath(scratch))
+        archive.restore_backup(file, folders, FilePath(scratch), PluginFolder.of(layout.places).restore_file)
     layout.places.make_agents_folder()
     if (page := archive.read_page(file)) is not None and not link_file().exists():
         _add_owner_link(page, folders["node"])

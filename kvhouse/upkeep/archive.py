@@ -3,12 +3,14 @@
 =============== ==============================================================
 member          holds
 =============== ==============================================================
-backup.json     the format, the node's name, whether it is a system service, its install commands, and its page
+backup.json     the format, the node's name, whether it is a system service, its install commands, its page, and
+                the packages of its plug-ins
 store           a backup of the node's store
 node/           the node's other files: its key, and the cluster's members
 agents/         the folders of agents, broker and web server, with their secrets
 config/         the user's keys: the admin key and the recovery code, but not the owner's link
 etc/            the configuration files of system services
+plugins/        the agents that are one file, without their libraries
 checksums.json  the SHA-256 of every other member
 =============== ==============================================================
 """
@@ -39,8 +41,10 @@ from kvnode.cli.halfway import halfway, portion
 from kvnode.cli.trust.key_files import admin_folder
 from kvnode.cli.trust.owner_link import link_file, page_of_link
 from kvnode.data.system.database_rescue import ASIDE_PREFIX
+from kvnode.data.system.entry_points import agent_files
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
 from kvnode.service.installation import Installation
+from kvnode.service.plugins import Package, foreign_packages
 from kvnode.store.backup import restore
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME
@@ -49,6 +53,7 @@ FORMAT: Final = 1
 HEADER: Final = "backup.json"
 CHECKSUMS: Final = "checksums.json"
 STORE: Final = "store"
+_PLUGINS: Final = "plugins"
 _SQLITE: Final = b"SQLite format 3\0"
 _BESIDE_SQLITE: Final = ("-wal", "-shm", "-journal")
 
@@ -135,7 +140,7 @@ def stream_backup(
     left_out: Collection[FilePath] = (),
 ) -> None:
     """Write a backup to a stream, which may be a pipe. `store` is in a private scratch folder."""
-    members = {}
+    members = {f"{_PLUGINS}/{file.name}": file for file in agent_files()}
     # In the container image, the node's folder is also the home and the working directory.
     others = (other.absolute() for other in (*folders.values(), store.parent))
     within_node = [other for other in others if folders["node"].absolute() in other.parents]
@@ -153,8 +158,9 @@ def stream_backup(
     copy = store.with_name("copy")
     sums: dict[str, str] = {}
     with tarfile.open(fileobj=out, mode="w|") as tar:
-        header = {"format": FORMAT, "node": layout.name, "system": not layout.places.user}
-        _add_json(tar, HEADER, header | {"commands": Installation(layout.places).commands(), "page": page_of_link()})
+        header: dict[str, Any] = {"format": FORMAT, "node": layout.name, "system": not layout.places.user}
+        header |= {"commands": Installation(layout.places).commands(), "page": page_of_link()}
+        _add_json(tar, HEADER, header | {"packages": msgspec.to_builtins(foreign_packages())})
         sums[STORE] = _add_file(tar, STORE, store, 0o600)
         # Databases come last. A series store moves points from its logs into its database, never back.
         for name in [*(name for name in members if name not in skipped), *databases]:
@@ -211,6 +217,7 @@ class Header(NamedTuple):
     node: str
     is_system: bool
     commands: list[list[str]]
+    packages: list[Package]
 
 
 def _header_json(source: FilePath) -> Any:
@@ -240,7 +247,8 @@ def read_header(source: FilePath) -> Header:
     match header:
         case {"format": 1, "node": str(name), "system": bool(system)} if _is_inside(name) and "/" not in name:
             with suppress(msgspec.ValidationError):
-                return Header(name, system, msgspec.convert(header.get("commands", []), list[list[str]]))
+                commands = msgspec.convert(header.get("commands", []), list[list[str]])
+                return Header(name, system, commands, msgspec.convert(header.get("packages", []), list[Package]))
         case {"format": int(number)} if number > FORMAT:
             raise usage(f"{source} has format {number}, which needs a newer kvnode")
     raise usage(f"{source} is not a file of kv backup; for one of kv store backup, use kv store restore")
@@ -293,11 +301,21 @@ def _copy_out(source: FilePath, target: FilePath, mode: int) -> None:
         raise
 
 
-def restore_backup(source: FilePath, folders: Mapping[str, FilePath], scratch: FilePath) -> None:
-    """Restore a backup to a host without a store. No file is overwritten. Raises CliError."""
+def restore_backup(
+    source: FilePath,
+    folders: Mapping[str, FilePath],
+    scratch: FilePath,
+    restore_plugin: Callable[[str, bytes], object] | None = None,
+) -> None:
+    """Restore a backup to a host without a store. No file is overwritten. Raises CliError.
+
+    `restore_plugin` gets the name and the content of each agent's file.
+    """
     modes, targets = _unpack(source, scratch), {}
     for name in modes:
         top, _, inner = name.partition("/")
+        if top == _PLUGINS:
+            continue
         target = folders.get(top, folders["config"]) / inner
         if not target.exists():
             targets[name] = target
@@ -309,4 +327,7 @@ def restore_backup(source: FilePath, folders: Mapping[str, FilePath], scratch: F
                 _copy_out(scratch / name, target, modes[name])
             if name.startswith("etc/"):  # services read these as other users
                 target.parent.chmod(0o755)
+        if restore_plugin is not None:
+            for file in sorted(scratch.glob(f"{_PLUGINS}/*.py")):
+                restore_plugin(file.name, file.read_bytes())
         restore(str(scratch / STORE), str(folders["node"]))  # last, so that an interrupted restore can be repeated

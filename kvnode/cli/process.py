@@ -45,8 +45,10 @@ def _find_containers(words: list[str]) -> bool:
     from kvnode.data.system.user_folders import COMPOSE_DIR, NODE_VARIABLE, containers_link
 
     match from_command(words):
-        case ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_] | ["plugins", "add" | "remove", *_]:
+        case ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_]:
             ignores_containers = True
+        case ["plugins", "add" | "remove", *plugins] if not any(word.lower().endswith(".py") for word in plugins):
+            ignores_containers = True  # pip may need root
         case _:
             ignores_containers = _is_under_sudo() and "--system" in words
     if ignores_containers:

@@ -15,6 +15,7 @@ from kvnode.data.system.kind_files import servers_of
 from kvnode.data.system.versions import installed_version
 from kvnode.service import compose, install
 from kvnode.service.compose_containers import Containers, staged
+from kvnode.service.compose_plugins import ContainerPlugins, is_plugin
 from kvnode.service.compose_project import NODE, NotEditable, Project
 from kvnode.service.docker import command, say
 from kvnode.service.errors import USAGE, ServiceError
@@ -118,6 +119,7 @@ class ComposeInstaller(Installer):
         super().__init__(places)
         self._node = places.compose_node
         self.project = Project.linked(self._node)
+        self.plugins = ContainerPlugins(places, self.project)
 
     def services(self) -> list[InstalledUnit]:
         """Read the commands in the folders."""
@@ -207,6 +209,28 @@ class ComposeInstaller(Installer):
                 await self.containers().start_node(files, is_replaced=has_new_devices)
         return replace(plan, hints=[*plan.hints, *_device_hints(devices), *steps])
 
+    def check_plugin(self, plugin: Path) -> None:
+        """Try it in the image, once there is one."""
+        if self.nodes():
+            self.plugins.check_in_image(plugin)
+
+    def provide_kind(self, service: Service) -> None:
+        """Bring a plug-in into the containers."""
+        self.plugins.provide(service.folder)
+
+    async def restart_agents(self, kind: str) -> list[str]:
+        """Replace their containers. Without Docker, touch their commands, which makes them restart by themselves."""
+        folders = [folder for folder in self._folders() if folder.startswith(f"{kind}-")]
+        if self.project is None or self.containers().docker.obstacle():
+            for folder in folders:
+                (self.places.agents / folder / compose.COMMAND_FILE).touch()
+            return folders
+        running = await self.containers().running()
+        folders = [folder for folder in folders if self.project.service_of(folder) in running]
+        for folder in folders:
+            await self.containers().start_program(folder, [])
+        return folders
+
     def steps_left(self, folders: Sequence[str], *, start: bool) -> list[str]:
         """Name the edits and the start, as far as those commands could not take these steps."""
         steps, _ = self._edit_files(self._devices_of(folders))
@@ -216,17 +240,38 @@ class ComposeInstaller(Installer):
         """Start the restored commands. The backup of another sort of host has none."""
         if not self.nodes():
             return ["kv node install --secure"]
-        devices = self._devices_of(["", *filter(self._has_key, self._folders())])
+        folders = list(filter(self._has_key, self._folders()))
+        of_plugins = list(filter(is_plugin, folders))
+        devices = self._devices_of(["", *(folder for folder in folders if folder not in of_plugins)])
         steps, _ = self._edit_files(devices)
         steps = steps or self._steps_before_start(start=True)
         if not steps:
-            await self.containers().start_node([], is_replaced=True)
-        return [*_device_hints(devices), *steps]
+            await Containers(self._linked_project(), list(filter(None, devices))).start_node([], is_replaced=True)
+        waiting = of_plugins if steps else [folder for folder in of_plugins if not await self._start_plugin(folder)]
+        commands = [
+            InstalledContainer(self.places, f"kvagent-{folder}.service").install_command() for folder in waiting
+        ]
+        return [*_device_hints(devices), *steps, *commands]
+
+    async def _start_plugin(self, folder: str) -> bool:
+        """Start a restored agent of a plug-in. The rest of the machine must not depend on that, or on its libraries."""
+        try:
+            self.plugins.provide(folder)
+            if self._edit_files(self._devices_of([folder]))[0]:
+                return False
+            await self.containers().start_program(folder, [])
+        except ServiceError as error:
+            say(f"{folder} does not run: {error}")
+            return False
+        return True
 
     def containers(self) -> Containers:
         """Return the containers of the project, which must be known."""
+        return Containers(self._linked_project(), self._folders())
+
+    def _linked_project(self) -> Project:
         assert self.project is not None
-        return Containers(self.project, self._folders())
+        return self.project
 
     def _has_key(self, folder: str) -> bool:
         return (self.places.agents / folder / "key.pem").exists()
@@ -240,6 +285,7 @@ class ComposeInstaller(Installer):
 
         Returns the user's steps if the files cannot be edited, and whether a device is new to a container.
         """
+        self.plugins.folder.make()  # or else Docker would, for root
         if self.project is not None:
             try:
                 is_new = False
@@ -286,6 +332,7 @@ class ComposeInstaller(Installer):
             say(f"warning: cannot edit {error}")
             return self.remove(unit, what, keep)
         data, text = install.remove_file(file, what, keep)
+        self.plugins.drop_unused_packages(self._folders())
         if obstacle is not None:
             text += f"\nnext: {obstacle}\nnext: {compose.in_project(shlex.join(command(*removal)))}"
         return data, text

@@ -91,6 +91,10 @@ class Project:
             profiles = own[service].get("profiles") or []
         return not profiles or not set(profiles).isdisjoint(compose.enabled_profiles())
 
+    def has_own_image(self, folder: str) -> bool:
+        """Return True if the override file gives the service of a folder an image of the user's."""
+        return not self._own_services().get(self.service_of(folder), {}).keys().isdisjoint(("image", "build"))
+
     def enable(self, folder: str) -> str:
         """Switch on the profile of a folder, and return its service. That is added first, if it is missing."""
         with self._locked():

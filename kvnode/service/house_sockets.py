@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from kvnode.data.system.user_folders import socket_folder
+from kvnode.data.system.user_folders import PLUGINS, plugin_folders, socket_folder
 
 _LINK_PREFIX: Final = "kvsimulation-"
 
@@ -56,7 +56,12 @@ def simulation_socket_dirs(environ: Mapping[str, str]) -> list[Path]:
 
 @contextmanager
 def simulation_link(scratch: Path, environ: Mapping[str, str]) -> Iterator[None]:
-    """Let other commands find the simulation in `scratch`. Without a writable home, they need ``KV_NODE``."""
+    """Let other commands find the simulation in `scratch`. Without a writable home, they need ``KV_NODE``.
+
+    The simulation will take `scratch` for the user's state, so it also gets a link to their plug-ins.
+    """
+    for folder in plugin_folders(environ)[:1]:
+        (scratch / PLUGINS).symlink_to(folder)
     state = _state_home(environ)
     with ExitStack() as stack:
         if state is not None:

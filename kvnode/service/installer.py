@@ -11,10 +11,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar, Literal, NamedTuple
 
+from kvnode.data.system.entry_points import agent_entry
+from kvnode.data.system.user_folders import SYSTEM_PLUGINS
+from kvnode.service import install
+from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installed_unit import InstalledUnit
 from kvnode.service.needs import DeviceFile, Need
 from kvnode.service.unit import AgentUnit
+from kvnode.service.whereabouts import sudo
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,6 +127,30 @@ class Installer(ABC):
     @abstractmethod
     def how_to_add(self, kind: str, name: str) -> str:
         """Return the command that gets an agent running which is not installed."""
+
+    def check_plugin(self, plugin: Path) -> None:  # noqa: B027  # most services run the Python of this command
+        """Prepare a staged plug-in for the Python of the services, and refuse one that does not load there."""
+
+    def provide_kind(self, service: Service) -> None:
+        """Make sure that an agent's service can load its kind, before anything else is done for it."""
+        entry = agent_entry(service.kind)
+        file = getattr(entry, "file", None)
+        if file is not None and not self.places.user and file.parent != SYSTEM_PLUGINS:
+            way = sudo("plugins", "add", "--system", str(file))
+            raise ServiceError(f"a system service cannot read {file}; first run {way}", USAGE)
+
+    def agents_of(self, kind: str) -> list[InstalledUnit]:
+        """Return the services that ``kv agent install`` has written for a kind."""
+        services = (service for service in self.services() if not service.is_of_house)
+        return [service for service in services if service.arguments()[:3] == ["agent", "run", kind]]
+
+    async def restart_agents(self, kind: str) -> list[str]:
+        """Restart those of :meth:`agents_of` that run, so that they load their code again. Returns their names."""
+        names = [service.name for service in self.agents_of(kind)]
+        if not names or not install.RUNNING.is_dir():
+            return []
+        install.run([self.places.systemctl("try-restart", *names)])
+        return names
 
     def steps_left(self, folders: Sequence[str], *, start: bool) -> list[str]:
         """Return the steps with which the user starts services that other commands have just installed."""

@@ -25,7 +25,8 @@ def lines(text: str) -> set[str]:
 
 
 def test_its_code_is_that_of_the_example() -> None:
-    _, *code, contract = blocks("python")  # tests/house/test_polled.py runs the first
+    one_file, *code, contract = blocks("python")  # tests/house/test_polled.py runs the first
+    assert EXAMPLE.with_name("valves.py").read_text().endswith(one_file)
     sources = [file.read_text() for file in (EXAMPLE / "kvagent_dimmer").glob("*.py")]
     known = lines("\n".join(sources))
     assert {line for block in code for line in lines(block)} <= known

@@ -20,6 +20,7 @@ DOWNLOADS: Final = "needs the files of a release, which only tests/package build
 OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
 ESPTOOL: Final = "flashes MicroPython, which needs a real board"
 PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"
+OWN_AGENT: Final = "needs services or containers; tests/package/test_own_agent.py runs it from the page"
 MOVE: Final = "replaces a system service; tests/package/test_mosquitto_move.py runs it from the page, in a container"
 RUN_NODE: Final = "docker run --detach --name attic --env KVNODE_NAME=attic --volume attic:/var/lib/kvnode"
 
@@ -56,6 +57,11 @@ UNRUN: Final = {
     "how-to/replace-mosquitto": {
         "kv hass setup --from /etc/mosquitto/mosquitto.conf --login hass": MOVE,
         "kv hass setup --undo": MOVE,
+    },
+    "how-to/write-an-agent": {
+        "kv set agent.valves.house.bath"
+        """ '{"host": "box.lan", "channel": 3, "dest": "home.bath.valve", "src": true}'""": OWN_AGENT,
+        "kv agent admit valves house": OWN_AGENT,
     },
     "how-to/three-hosts": {"apt install ./kvnode_*.deb": PACKAGES},
     "how-to/try-containers": {
@@ -100,7 +106,7 @@ UNRUN: Final = {
         'docker tag "$(grep /house: images.txt)" kvnode-house': DOWNLOADS,
         "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,
         "pip install 'kvnode[all] @ git+file://localhost/srv/kvnode'": PACKAGES,
-        "kv plugins add ./kvnode-agent-boiler": PACKAGES,
+        "kv plugins add boiler.py": PACKAGES,
     },
     "internals/debug-a-seed": {"make sim SEEDS=1..5000": "takes too long; tests/sim runs the same simulator"},
 }

@@ -15,7 +15,7 @@ from tests.support.houses import RealHouse, real_house
 __all__ = ["real_house"]
 pytestmark = [pytest.mark.integration, pytest.mark.cold_start, pytest.mark.timeout(400)]
 PAGE = (Path(__file__).parents[2] / "docs/how-to/write-an-agent.md").read_text(encoding="utf-8")
-DRIVER = re.search(r"```python\n(import anyio.*?)```", PAGE, re.DOTALL)[1]
+DRIVER = re.search(r"```python\n(.*?)```", PAGE, re.DOTALL)[1]
 HOUSE = re.search(r"```text\n(agents:\n  valves.*?)```", PAGE, re.DOTALL)[1]
 SECRETS, PASSWORD = re.search(r"`(valves: .*)` in `secrets.yaml`, the password is `(.*)`", PAGE).groups()
 
@@ -41,16 +41,13 @@ def box() -> Iterator[socketserver.TCPServer]:
         thread.join()
 
 
-def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path: Path, monkeypatch) -> None:
+def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path: Path) -> None:
     assert len(DRIVER.splitlines()) < 60
     (tmp_path / "valves.py").write_text(
         DRIVER.replace("    async with", f"    request = {PASSWORD} + ' ' + request\n    async with")
     )
-    (tmp_path / "valves-1.dist-info").mkdir()
-    (tmp_path / "valves-1.dist-info/METADATA").write_text("Metadata-Version: 2.1\nName: valves\nVersion: 1\n")
-    (tmp_path / "valves-1.dist-info/entry_points.txt").write_text("[kvnode.agents]\nvalves = valves:Valves\n")
-    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     house, port = real_house, box.server_address[1]
+    house.kv("plugins", "add", tmp_path / "valves.py")
     house.write(HOUSE.replace("      channel: 3\n", ""))
     assert "channel: this attribute is required" in house.kv("plan", ".", code=2)
     house.write(HOUSE.replace("box.lan", f"127.0.0.1\n    port: {port}").replace("interval: 10", "interval: 0.2"))

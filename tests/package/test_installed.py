@@ -42,6 +42,8 @@ def test_two_installed_nodes_replicate(source: str, tmp_path: Path) -> None:
         assert kv("get", "home.temp", "--node", b.address) == "21.5"
     kv("agent", "new", "boiler")
     assert (tmp_path / "kvnode-agent-boiler/kvagent_boiler/agent.py").exists()
+    kv("agent", "new", "pump.py")
+    assert 'kind = "pump"' in (tmp_path / "pump.py").read_text()
 
 
 @pytest.mark.proof

@@ -35,7 +35,7 @@ def installed(*, check: bool) -> list[Plugin]:
         for entry in entry_points.installed(group):
             package, version = (entry.dist.name, entry.dist.version) if entry.dist else (entry.module, "")
             problem = _problem(entry) if check else ""
-            found.append(Plugin(kind, entry.name, package, version, entry.value, problem))
+            found.append(Plugin(kind, entry.name, package, version, str(getattr(entry, "file", entry.value)), problem))
     return sorted(found)
 
 
@@ -75,11 +75,11 @@ plugins: Final = KvGroup(
         "add": Lazy("plugins_add:add", "Install or upgrade plug-ins on this machine."),
         "remove": Lazy("plugins_add:remove", "Uninstall plug-ins from this machine."),
     },
-    help="""List the agents, commands, demos and web pages that installed packages provide, including those of kvnode.
+    help="""List the agents, commands, demos and web pages that plug-ins provide, and those of kvnode.
 
     The exit code is 1 if --check finds one that does not load, or if --cluster finds a configured agent that no
     machine has run.""",
-    examples=("kv plugins", "kv plugins --check", "kv plugins --cluster", "kv plugins add ./kvnode-agent-boiler"),
+    examples=("kv plugins", "kv plugins --check", "kv plugins --cluster", "kv plugins add boiler.py"),
 )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -13,6 +14,8 @@ NODE_VARIABLE: Final = "KV_COMPOSE_NODE"
 CONTAINERS_LINK: Final = "kvnode/containers.env"
 COMPOSE_DIR: Final = "KV_COMPOSE_DIR"
 """The data folder of this machine's containers. If it is set but empty, ``kv`` does not look for them."""
+PLUGINS: Final = "kvplugins"
+SYSTEM_PLUGINS: Final = Path("/var/lib", PLUGINS)
 
 
 def sandbox(environ: Mapping[str, str]) -> Path | None:
@@ -36,6 +39,26 @@ def own_key_folder(environ: Mapping[str, str]) -> Path:
 def state_home(environ: Mapping[str, str]) -> Path:
     """Return the base folder of data."""
     return _chosen(environ, COMPOSE_DIR) or _chosen(environ, "XDG_STATE_HOME") or _home(environ) / ".local/state"
+
+
+def plugin_folders(environ: Mapping[str, str]) -> list[Path]:
+    """Return the folders of plug-ins that exist: a sandbox's or the containers', the user's, and the system's.
+
+    Another user's folder is left out, so that ``sudo`` never runs code which that user can write.
+    """
+    homes = (state_home(environ), state_home({**environ, SANDBOX: "", COMPOSE_DIR: ""}))
+    owners = (0, os.geteuid()) if hasattr(os, "geteuid") else (0,)
+    folders = []
+    for folder in dict.fromkeys([*(home / PLUGINS for home in homes), SYSTEM_PLUGINS]):
+        with suppress(OSError):
+            if folder.stat().st_uid in owners:
+                folders.append(folder)
+    return folders
+
+
+def is_in_container(environ: Mapping[str, str]) -> bool:
+    """Return True in a container of ``compose/host``, and False for the machine's own ``kv``."""
+    return bool(environ.get(NODE_VARIABLE)) and not environ.get(COMPOSE_DIR)
 
 
 def socket_folder(environ: Mapping[str, str]) -> Path | None:

@@ -127,6 +127,7 @@ async def _install(
     prepared = Prepared(addresses)
     if not dry_run:
         check_readable(places)
+        installer_for(places).provide_kind(what)
         candidate = Candidate(kind, name, attributes, folder)
         prepared = await _prepare(console, places, candidate, addresses, wait=start and sys.stdin.isatty())
     what = replace(what, words=_run_words(kind, name, prepared.addresses, given))

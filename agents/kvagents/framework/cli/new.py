@@ -1,4 +1,4 @@
-"""``kv agent new NAME``: create a package for a new agent from the example in the documentation."""
+"""``kv agent new NAME``: create a file or a package for a new agent, from the examples in the documentation."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import Console, command
 from kvagents.framework.running import registry
+from kvnode.data.system.entry_points import KIND_NAME
+from kvnode.service.plugin_places import add_command
 from kvnode.service.plugins import is_packaged
 
 _PLACES: Final = (
@@ -19,6 +21,10 @@ _PLACES: Final = (
     FilePath(__file__).parents[4] / "docs/examples/kvnode-agent-dimmer",
 )
 """The example's location in an installed package, and in a checkout."""
+_FILE_PLACES: Final = (
+    FilePath(__file__).parents[1] / "example_file.txt",
+    FilePath(__file__).parents[4] / "docs/examples/valves.py",
+)
 _NAME: Final = re.compile(r"[a-z][a-z0-9]{0,29}")
 _LEFT_OUT: Final = {"__pycache__", ".pytest_cache", "build", "dist", "dusk.py"}
 """Build artefacts, and the example's second agent."""
@@ -44,20 +50,25 @@ def _renamed(text: str, name: str) -> str:
     return text.replace("dimmer", name).replace("Dimmer", name.capitalize())
 
 
-@command("new", examples=("kv agent new boiler", "kv agent new boiler --folder ./boiler"))
+@command("new", examples=("kv agent new boiler.py", "kv agent new boiler", "kv agent new boiler --folder ./boiler"))
 @click.argument("name")
-@click.option("--folder", metavar="DIR", help="The folder to create (default kvnode-agent-NAME).")
+@click.option("--folder", metavar="DIR", help="The package's folder (default kvnode-agent-NAME).")
 async def new(console: Console, name: str, folder: str | None) -> None:
-    """Create a package for a new agent type, NAME.
+    """Create a new agent type, NAME, to adapt to your device.
 
-    It is ready to run, and includes a simulated device, a command kv NAME, a configuration schema, and tests.
+    A NAME that ends in .py gives that one file, with one class. Any other gives a package, which includes a simulated
+    device, a command kv NAME, a configuration schema, and tests.
     """
+    if name.lower().endswith(".py"):
+        if folder is not None:
+            raise click.UsageError(f"--folder is for a package; for a file, write {FilePath(folder, name)}")
+        _new_file(console, FilePath(name))
+        return
     if not _NAME.fullmatch(name) or keyword.iskeyword(name):
         raise click.UsageError(
             f"{name!r} cannot be an agent type: use up to 30 lowercase letters and digits, starting with a letter"
         )
-    if name in registry.known():
-        raise click.UsageError(f"there is an agent {name!r} already; choose another name")
+    _refuse_known(name)
     place = FilePath(folder or f"kvnode-agent-{name}")
     files = files_of(name)
     _write(place, files)
@@ -70,6 +81,30 @@ async def new(console: Console, name: str, folder: str | None) -> None:
         f"next: kv agent run {name} house"
     )
     console.answer({"folder": str(place), "files": list(files)}, text)
+
+
+def _refuse_known(kind: str) -> None:
+    if kind in registry.known():
+        raise click.UsageError(f"there is an agent {kind!r} already; choose another name")
+
+
+def _new_file(console: Console, file: FilePath) -> None:
+    kind = file.stem.lower().replace("-", "_")
+    if not re.fullmatch(KIND_NAME, kind):
+        rule = "use up to 30 letters, digits and _, starting with a letter"
+        raise click.UsageError(f"{file.stem!r} cannot be an agent type: {rule}")
+    if file.exists():
+        raise click.UsageError(f"{file} exists already")
+    _refuse_known(kind)
+    text = next(place for place in _FILE_PLACES if place.is_file()).read_text("utf-8")
+    text = text.replace('"valves"', f'"{kind}"').replace("Valves", f"{kind.title().replace('_', '')}Agent")
+    with file.open("x", encoding="utf-8") as out:
+        out.write(text)
+    lines = (
+        f"wrote {file}, an example agent for a box with valves; adapt it to your device",
+        f"next: {add_command(str(file))}",
+    )
+    console.answer({"folder": str(file.parent), "files": [file.name]}, "\n".join(lines))
 
 
 def _write(place: FilePath, files: Mapping[str, str]) -> None:

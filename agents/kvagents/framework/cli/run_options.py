@@ -11,6 +11,7 @@ from kvagents.framework.cli.console import LOG_LEVEL, AgentGroup, load_kind
 from kvagents.framework.kind import AgentKind, Option
 from kvagents.framework.running import registry
 from kvagents.framework.running.run import MACHINE_OPTIONS
+from kvnode.data.text.spelling import did_you_mean
 
 
 class Kinds(AgentGroup):
@@ -27,6 +28,17 @@ class Kinds(AgentGroup):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """The command for this kind of agent."""
         return self._make(load_kind(cmd_name)) if cmd_name in registry.known() else None
+
+    async def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Resolve a kind. An unknown one is either misspelt, or a plug-in that this machine lacks."""
+        try:
+            return await super().resolve_command(ctx, args)
+        except click.NoSuchCommand as error:
+            name = error.command_name
+            problem = f"there is no agent {name!r} on this machine; add your own with kv plugins add"
+            raise click.UsageError(problem + did_you_mean(name, registry.known()), ctx) from None
 
     def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
         return {"Kinds": self.list_commands(ctx)}

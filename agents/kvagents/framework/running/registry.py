@@ -5,6 +5,8 @@ An entry point's name is the agent's kind, its object a subclass of
 
     [project.entry-points."kvnode.agents"]
     weather = "my_weather.agent:Weather"
+
+An agent that is one file, from ``kv plugins add FILE.py``, is found in the same way.
 """
 
 from __future__ import annotations

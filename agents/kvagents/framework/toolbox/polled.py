@@ -65,7 +65,7 @@ class PolledDriver(AgentKind[PolledPoint]):
 
     role = Role.DRIVER
     tie = Tie.DIALS
-    attributes: ClassVar[Mapping[str, Mapping[str, Any]]]
+    attributes: ClassVar[Mapping[str, Mapping[str, Any]]] = {}
     """The JSON Schema of each attribute beside those that all agents share. One without a ``default`` is required."""
     timeout_s: ClassVar[float] = 5.0
     """The time that a read or a write may take."""

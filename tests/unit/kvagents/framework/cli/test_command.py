@@ -81,7 +81,8 @@ async def test_help_of_a_kind(monkeypatch: pytest.MonkeyPatch, capsys: pytest.Ca
         (["run", "onewire", ""], "must not be empty"),
         (["run", "onewire"], "Missing argument"),
         (["run", "broken", "x"], "does not load"),
-        (["run", "nothing", "x"], "No such command"),
+        (["run", "nothing", "x"], "no agent 'nothing' on this machine; add your own with kv plugins add"),
+        (["run", "onewir", "x"], "did you mean onewire?"),
     ],
 )
 async def test_wrong_commands_are_one_line(monkeypatch: pytest.MonkeyPatch, args: list[str], complaint: str):
