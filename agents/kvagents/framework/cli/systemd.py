@@ -213,11 +213,11 @@ async def give_key(
             raise Unreachable(f"the node is not running, so there is no key to give; start it with {start}")
         return []
     folder = folder_of(places, kind, name)
+    with suppress(OSError):  # creating its folder says why
+        places.make_agents_folder()
     if await console.enrol(kind, name, folder, operator=operator) is not None:
         return []
     if not name and await may_admit(console):
-        with suppress(OSError):  # creating its folder says why
-            places.make_agents_folder()
         return await ask_for_server(console, kind, folder, wait=wait)
     if (folder / "key.pem").exists():
         return []
