@@ -42,7 +42,6 @@ services:
     volumes:
       - {type: volume, source: resolver, target: /etc/resolv.conf, read_only: true, volume: {subpath: resolv.conf, nocopy: true}}
       - *avahi
-      - "${KV_DIR}/kvplugins:${KV_DIR}/kvplugins:ro"  # from kv plugins add
 
   # The node builds the image for all containers.
   program-node:

@@ -1,4 +1,4 @@
-"""Brings plug-ins into the containers of ``compose/host``, which all mount the machine's folder of plug-ins read-only.
+"""Brings plug-ins into the containers of ``compose/host``. Those of their agents mount the folder of plug-ins.
 
 The image has another Python than ``kv``. So the service ``admin`` installs a plug-in's libraries a second time, and
 tries to load it, before any container depends on that. No image is built.
@@ -11,8 +11,9 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from kvnode.data.system.agent_files import BadAgentFile, FileEntry, requirements_of
-from kvnode.data.system.entry_points import agent_entry, is_bundled
+from kvnode.data.system.agent_files import OF_IMAGE, BadAgentFile, FileEntry, libraries_of, requirements_of
+from kvnode.data.system.entry_points import agent_entry
+from kvnode.service.compose import is_plugin
 from kvnode.service.docker import Docker, command, say
 from kvnode.service.errors import NOT_FOUND, REFUSED, ServiceError
 from kvnode.service.plugin_check import run_check
@@ -24,13 +25,6 @@ if TYPE_CHECKING:
 
 _FOR_PIP: Final = ("PIP_INDEX_URL", "PIP_EXTRA_INDEX_URL", "PIP_TRUSTED_HOST", "https_proxy", "HTTPS_PROXY", "no_proxy")
 """These reach the container by name, since a value may hold a password."""
-
-
-def is_plugin(folder: str) -> bool:
-    """Return True if the folder of a program belongs to an agent that kvnode does not bring."""
-    kind, _, name = folder.partition("-")
-    entry = agent_entry(kind)
-    return bool(name) and (entry is None or not is_bundled(entry))
 
 
 class ContainerPlugins:
@@ -48,7 +42,7 @@ class ContainerPlugins:
         if self._project is None:
             return
         if obstacle := Docker(self._project.folder).obstacle():
-            if requirements_of(plugin) and plugin.is_file():
+            if plugin.is_file() and self._lacks_libraries(plugin):
                 raise ServiceError(f"the containers need this agent's libraries too; first {obstacle}", REFUSED)
             return
         say("trying the plug-in in the containers' image")
@@ -59,6 +53,11 @@ class ContainerPlugins:
         verdict = run_check(python, self.folder.path, plugin, cwd=self._project.folder)
         if verdict.problem:
             raise BadAgentFile(f"in the containers' image: {verdict.problem}")
+
+    def _lacks_libraries(self, plugin: Path) -> bool:
+        requirements = requirements_of(plugin)
+        for_any_python = libraries_of(self.folder.path, requirements).parent
+        return bool(requirements) and not any(for_any_python.glob(f"*{OF_IMAGE}"))
 
     def provide(self, folder: str) -> None:
         """Make sure that the container of an agent's folder can load its kind, if that is a plug-in."""
@@ -85,7 +84,6 @@ class ContainerPlugins:
 
     def prepare_for_new_image(self) -> list[str]:
         """Install the libraries of all plug-ins for the image that the files name now. Returns what does not load."""
-        self.folder.make()
         problems = []
         for plugin in self.folder.plugins():
             try:

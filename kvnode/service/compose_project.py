@@ -102,6 +102,8 @@ class Project:
             if not self._is_built_in(service):
                 own = self._own_services().get(service, {})
                 is_defined = "working_dir" in own
+                if is_defined and (mounts := compose_services.plugin_mounts(folder)):
+                    self._add({"services": {service: {"volumes": mounts}}})
                 if is_defined and not own.get("profiles"):
                     return service
                 settings = {} if is_defined else compose_services.further_agent(folder)

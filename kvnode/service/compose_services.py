@@ -8,6 +8,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from kvnode.data.system.user_folders import PLUGINS
+from kvnode.service.compose import is_plugin
 from kvnode.service.unit import DEVICES
 
 _USB_SERIAL: Final = {
@@ -35,8 +37,17 @@ def further_agent(folder: str) -> dict[str, Any]:
             "broker": {"condition": "service_started", "required": False},
         },
         "working_dir": path,
-        "volumes": [{"type": "bind", "source": path, "target": path, "bind": {"create_host_path": False}}],
+        "volumes": [_mount(path), *plugin_mounts(folder)],
     }
+
+
+def plugin_mounts(folder: str) -> list[dict[str, Any]]:
+    """Return the further mounts for the folder of an agent: the plug-ins, if its kind is one."""
+    return [_mount(f"${{KV_DIR}}/{PLUGINS}") | {"read_only": True}] if is_plugin(folder) else []
+
+
+def _mount(path: str) -> dict[str, Any]:
+    return {"type": "bind", "source": path, "target": path, "bind": {"create_host_path": False}}
 
 
 def passing(service: str, own: Mapping[str, Any], devices: Mapping[str, Sequence[str]]) -> dict[str, Any]:

@@ -55,9 +55,6 @@ class PluginFolder:
 
     def make(self) -> None:
         """Create the folder, so that services can read it as other users."""
-        if self._is_mounted and not os.access(self.path, os.W_OK):
-            with suppress(OSError):  # Docker creates a missing one for root
-                self.path.rmdir()
         if not self.path.is_dir():
             self.path.mkdir(parents=True, exist_ok=True)
             self.path.chmod(0o755)

@@ -80,10 +80,9 @@ def test_each_kind_has_a_profile_that_mounts_only_its_folder(tmp_path):
         mounts = {mount["target"]: mount for mount in services[name]["volumes"]}
         assert mounts.pop("/etc/resolv.conf")["read_only"]
         assert mounts.pop("/run/avahi-daemon")["read_only"]
-        assert mounts.pop("/kvdata/kvplugins")["read_only"]
         (mount,) = (mount for target, mount in mounts.items() if not target.startswith("/dev"))
         assert mount["source"] == mount["target"] == services[name]["working_dir"] == f"/kvdata/kvagents/{own}"
-    stages = {name: Stage.of_unit(f"kvagent-{own}") for name, own in folders.items()}
+    stages = {name: Stage.of(*own.split("-", 1)) for name, own in folders.items()}
     for name, stage in stages.items():
         assert all(stages.get(needed, Stage.NODE) < stage for needed in services[name]["depends_on"])
     assert services["admin"]["read_only"]

@@ -13,8 +13,10 @@ import pytest
 
 from kvnode.cli.main import main
 from kvnode.data.system.user_folders import COMPOSE_DIR, CONTAINERS_LINK, NODE_VARIABLE
+from kvnode.data.text.yaml_additions import block
 from kvnode.service import compose
 from kvnode.service.compose_project import Project
+from kvnode.service.compose_services import further_agent
 from kvnode.service.containers import PROFILES_VARIABLE, PROJECT_VARIABLE, read_settings
 from kvnode.testing.processes import free_port
 from tests.integration import test_compose
@@ -168,6 +170,19 @@ def test_a_service_that_was_written_by_hand_is_used_and_switched_off(project):
     files.disable("knx-garden")
     assert not files.is_enabled("knx-garden")
     assert settings(project) == {"COMPOSE_FILE": "compose.yml:compose.override.yaml"}
+
+
+@pytest.mark.needs("docker-compose")
+def test_only_the_service_of_a_plugin_mounts_the_plugins(project):
+    (project / ".env").write_text("KV_NAME=attic\nKV_DIR=/kvdata\nKV_OWNER=1:1\n")
+    earlier = block({"services": {"boiler-old": further_agent("knx-old")}}).replace("knx-old", "boiler-old")
+    (project / "compose.override.yml").write_text(earlier)
+    for folder in 2 * ("boiler-old", "boiler-new", "knx-garden", "knx-house"):
+        Project(project, "attic").enable(folder)
+    mounts = [(name, mount) for name, service in services(project).items() for mount in service["volumes"]]
+    readers = {name: mount["read_only"] for name, mount in mounts if mount["target"] == "/kvdata/kvplugins"}
+    assert readers == {"boiler-old": True, "boiler-new": True}
+    assert (project / "compose.override.yml").read_text().count("read_only") == 2
 
 
 def test_stored_devices_are_read():

@@ -40,6 +40,8 @@ LIBRARIES: Final = "libraries"
 PACKAGES: Final = "packages"
 REQUIREMENTS: Final = "requirements.txt"
 """The file in the copy of a package that lists its libraries."""
+OF_IMAGE: Final = "-image"
+"""Marks the libraries for the Python of the containers, which has other packages than that of ``kv``."""
 _MODULE_PREFIX: Final = "kvplugin_"
 _HEADER_START: Final = "# /// script"
 _HEADER_END: Final = "# ///"
@@ -161,7 +163,7 @@ def requirements_of(plugin: Path) -> Sequence[str]:
 
 def libraries_of(folder: Path, requirements: Sequence[str]) -> Path:
     """Return the place of some libraries for this Python, in a folder of plug-ins."""
-    python = f"{sys.implementation.cache_tag}{'-image' if is_in_container(os.environ) else ''}"
+    python = f"{sys.implementation.cache_tag}{OF_IMAGE if is_in_container(os.environ) else ''}"
     return folder / LIBRARIES / _short_hash("\n".join(sorted(requirements)).encode()) / python
 
 

@@ -36,7 +36,8 @@ def load(kind: str, *, to_plan: bool = False) -> AgentKind[Any]:
     found = known()
     entry = found.get(kind)
     if entry is None:
-        raise RegistryError(f"there is no agent {kind!r}; installed are: {', '.join(found) or 'none'}")
+        kinds = ", ".join(found) or "none"
+        raise RegistryError(f"there is no agent {kind!r}; kv plugins add installs a plug-in; installed are: {kinds}")
     try:
         loaded = entry.load()
         for library in getattr(loaded, "libraries", ()):

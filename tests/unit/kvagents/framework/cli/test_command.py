@@ -39,7 +39,7 @@ def test_the_registry_finds_our_own(monkeypatch: pytest.MonkeyPatch):
 @pytest.mark.parametrize(
     ("kind", "complaint"),
     [
-        ("nothing", "no agent 'nothing'; installed are: broken, onewire, other"),
+        ("nothing", "no agent 'nothing'; kv plugins add installs a plug-in; installed are: broken, onewire, other"),
         ("broken", "the agent 'broken' of package 'no_such_module' does not load"),
         ("other", "the agent 'other' of package 'json' is not an AgentKind"),
     ],
