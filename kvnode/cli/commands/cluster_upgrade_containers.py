@@ -6,8 +6,8 @@ import os
 import re
 import sys
 import time
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -83,8 +83,12 @@ class ContainerUpgrade:
         if dry_run:
             return row
         backup = await self._back_up() if before else None
-        await self._fetch_images(services, settings)
         old = self._docker.containers()
+        image = settings[NODE]["image"]
+        with self._keeping(old.get(NODE), image):
+            await self._fetch_images(services, settings)
+            self._prepare_plugins()
+            way_back = self._way_back(old.get(NODE), image, backup)
         wait_s = min(self._wait_s, HEALTHY_S)
         if not self._force and self._are_current(services, settings, old):
             if backup is not None:
@@ -92,7 +96,6 @@ class ContainerUpgrade:
                 complain("the containers are current, so that backup is deleted again")
             await self._docker.start(services, wait_s=wait_s)
             return row | {"after": await self._check(before), "state": "current"}
-        way_back = self._way_back(old.get(NODE), settings[NODE]["image"], backup)
         try:
             await self._containers.replace(services)
             await self._docker.start(services, wait_s=wait_s)
@@ -139,6 +142,41 @@ class ContainerUpgrade:
         if not await self._docker.show("pull", "--ignore-buildable", *services):
             raise CliError("the image cannot be pulled; nothing was stopped")
 
+    @contextmanager
+    def _keeping(self, old: Container | None, image: str) -> Iterator[None]:
+        """Give the node's `old` image a second name during the block, in which a new one may take its name.
+
+        The containerd image store deletes an image with its last name, even if containers run it. If the block
+        fails, the old image gets its name back.
+        """
+        spare = _with_tag(image, "during-upgrade")
+        if old is None or old.image != image or not self._tag(old.image_id, spare):
+            yield
+            return
+        try:
+            yield
+        except BaseException:
+            self._tag(spare, image)
+            raise
+        finally:
+            with suppress(ServiceError):
+                self._docker.ask("docker", "image", "rm", spare)
+
+    def _tag(self, image: str, name: str) -> bool:
+        """Give an image a further name. Returns False if the image is gone."""
+        try:
+            self._docker.ask("docker", "tag", image, name)
+        except ServiceError:
+            return False
+        return True
+
+    def _prepare_plugins(self) -> None:
+        problems = self._installer.plugins.prepare_for_new_image()
+        if problems and not self._force:
+            raise CliError(f"{problems[0]}; nothing was stopped; mend or remove that plug-in, or add --force")
+        for problem in problems:
+            complain(f"warning: {problem}")
+
     def _image_id(self, image: str) -> str:
         return self._docker.ask("docker", "image", "inspect", "--format={{.Id}}", image).strip()
 
@@ -161,11 +199,8 @@ class ContainerUpgrade:
         """Say how to return to the node's `old` image. If the new `image` has taken its name, it gets another."""
         lines = [] if backup is None else [f"the backup from before is {backup}"]
         if old is not None and old.image_id != self._image_id(image):
-            previous = old.image
-            with suppress(ServiceError):  # the old image has been removed
-                if previous == image:
-                    previous = f"{re.sub(r':[^/]*$', '', image)}:previous"
-                    self._docker.ask("docker", "tag", old.image_id, previous)
+            previous = _with_tag(image, "previous") if old.image == image else old.image
+            if previous == old.image or self._tag(old.image_id, previous):
                 way = f"set KV_IMAGE={previous} in {self._containers.project.env}, and run kv cluster upgrade --force"
                 lines.append(f"to go back, {way}")
         return "\n".join(lines)
@@ -190,6 +225,10 @@ class ContainerUpgrade:
                 way = f"upgrade it there or, if it has no containers, with kv cluster upgrade {peer['name']}"
                 complain(f"{peer['name']} runs version {peer['software']}; {way}")
         return version
+
+
+def _with_tag(image: str, tag: str) -> str:
+    return f"{re.sub(r':[^/]*$', '', image)}:{tag}"
 
 
 def _linked(status: Mapping[str, Any]) -> set[str]:
