@@ -1,8 +1,10 @@
-"""An agent in one file: ``kv agent new``, ``kv plugins add``, and backups. tests/package runs it in each installation."""
+"""An agent in one file: ``kv agent new``, ``kv plugins add``, and backups. tests/package runs it on hosts."""
 
 from __future__ import annotations
 
+import json
 import os
+import shutil
 import sys
 import zipfile
 from pathlib import Path
@@ -17,8 +19,10 @@ from kvnode.service.house_sockets import simulation_link
 from kvnode.service.install import Places
 from kvnode.service.installation import installer_for
 from kvnode.service.installer import Service
+from kvnode.testing.processes import NodeProcess
 
-FIXTURE = Path(__file__).parents[1] / "fixtures/plugins-1"
+FIXTURE = Path(__file__).parents[1] / "fixtures/plugins-1/attic.tar.gz"
+"""The output of :func:`back_up_with_plugins` at commit 634946719. It is never changed."""
 AGENT = """\
 from kvagents.framework import PolledDriver
 
@@ -205,3 +209,38 @@ def test_libraries_come_and_go_with_the_file(kv_here, plugins: Path, tmp_path: P
     assert add("tiny_library==2", "'an edit needs no index'") == 0
     assert kv_here("plugins", "remove", "boiler.py").code == 0
     assert not plugins.exists()
+
+
+def back_up_with_plugins(kv_here, plugins: Path, folder: Path) -> Path:
+    """Back up a host with a file that needs a library, and with a package from git."""
+    put(plugins, HEADER.format("tiny_library") + AGENT)
+    info = folder / "site/kvnode_agent_pump-1.2.dist-info"
+    info.mkdir(parents=True)
+    (info / "METADATA").write_text("Metadata-Version: 2.1\nName: kvnode-agent-pump\nVersion: 1.2\n")
+    (info / "entry_points.txt").write_text("[kvnode.agents]\npump = kvagent_pump:Pump\n")
+    origin = {"url": "https://git.example/pump.git", "vcs_info": {"vcs": "git", "commit_id": "1234abcd"}}
+    (info / "direct_url.json").write_text(json.dumps(origin))
+    sys.path.append(str(info.parent))
+    with NodeProcess("attic", folder) as node:
+        assert kv_here("backup", "attic.tar", "--node", node.address, "--data", str(node.data)).code == 0
+    sys.path.pop()
+    shutil.rmtree(plugins.parent)
+    return folder / "attic.tar"
+
+
+@pytest.mark.parametrize("origin", ["fixture", pytest.param("node", marks=pytest.mark.integration)])
+def test_a_restore_brings_back_the_file_and_says_what_is_missing(kv_here, plugins: Path, tmp_path, origin) -> None:
+    backup = FIXTURE if origin == "fixture" else back_up_with_plugins(kv_here, plugins, tmp_path)
+    result = kv_here("restore", str(backup), "--format=json")
+    assert (plugins / "boiler.py").read_text() == HEADER.format("tiny_library") + AGENT
+    assert "kvnode-agent-pump 1.2 is not installed" in result.err
+    package, libraries, _ = result.json["next"]
+    assert package.endswith("kv plugins add git+https://git.example/pump.git@1234abcd")
+    assert libraries == f"kv plugins add {plugins}/boiler.py"
+
+
+def test_a_newer_file_neither_stops_a_restore_nor_is_lost(kv_here, plugins: Path) -> None:
+    file = put(plugins)
+    assert kv_here("restore", str(FIXTURE)).code == 0
+    assert file.read_text() == AGENT
+    assert "tiny_library" in (plugins / "boiler.py.from-backup").read_text()
