@@ -87,6 +87,7 @@ class ContainerUpgrade:
         image = settings[NODE]["image"]
         with self._keeping(old.get(NODE), image):
             await self._fetch_images(services, settings)
+            self._undo_idle_build(old.get(NODE), image)
             self._prepare_plugins()
             way_back = self._way_back(old.get(NODE), image, backup)
         wait_s = min(self._wait_s, HEALTHY_S)
@@ -156,11 +157,31 @@ class ContainerUpgrade:
         try:
             yield
         except BaseException:
-            self._tag(spare, image)
+            self._discard_new(old, image)
             raise
         finally:
             with suppress(ServiceError):
                 self._docker.ask("docker", "image", "rm", spare)
+
+    def _undo_idle_build(self, old: Container | None, image: str) -> None:
+        """Discard the new image if it has the same content as the `old` one.
+
+        In the containerd image store, each build has a new ID. It would restart all containers, and push the real
+        previous version out of its tag.
+        """
+        if old is None or old.image != image:
+            return
+        with suppress(ServiceError):  # the old image has been removed
+            inspect = ("docker", "image", "inspect", "--format={{json .RootFS}} {{json .Config}}")
+            if self._docker.ask(*inspect, old.image_id) == self._docker.ask(*inspect, image):
+                self._discard_new(old, image)
+
+    def _discard_new(self, old: Container, image: str) -> None:
+        """Give the `old` image its name back, and delete the one that has taken it."""
+        with suppress(ServiceError):
+            new_id = self._image_id(image)
+            if new_id != old.image_id and self._tag(old.image_id, image):
+                self._docker.ask("docker", "image", "rm", new_id)
 
     def _tag(self, image: str, name: str) -> bool:
         """Give an image a further name. Returns False if the image is gone."""
