@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kvnode.data.system.entry_points import AGENTS, agent_entry, installed, is_bundled
+from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.service.containers import PROFILES_VARIABLE, PROJECT_VARIABLE
 
 PROGRAM_VARIABLE: Final = "KV_COMPOSE_PROGRAM"
@@ -69,13 +69,6 @@ def profile_of(node: str, folder: str) -> str | None:
     """Return the profile that runs a folder, or None if it needs a service in the override file."""
     candidates = (*_SERVERS, folder.partition("-")[0])
     return next((profile for profile in candidates if folder_of(node, profile) == folder), None)
-
-
-def is_plugin(folder: str) -> bool:
-    """Return True if the folder of a program belongs to an agent that kvnode does not bring."""
-    kind, _, name = folder.partition("-")
-    entry = agent_entry(kind)
-    return bool(name) and (entry is None or not is_bundled(entry))
 
 
 def enabled_profiles() -> list[str]:

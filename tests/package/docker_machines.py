@@ -235,10 +235,13 @@ git commit --quiet --all --message 'Next version'
 """
 
 
-def booted_builder(switch: Switch) -> Machine:
+def booted_builder(switch: Switch, *, has_containerd_store: bool = False) -> Machine:
     """Return a machine with a clone of this working tree, the base image, and the cache of its earlier builds."""
-    builder = Machine("builder", switch, CACHE / base_image().stem)
+    disk = base_image().stem + ("-containerd" if has_containerd_store else "")
+    builder = Machine("builder", switch, CACHE / disk)
     builder.install_system()
+    if has_containerd_store:
+        (builder.disk / "daemon.json").write_text('{"features": {"containerd-snapshotter": true}}')
     files = run("git", "ls-files", "--cached", "--others", "--exclude-standard", ":!tests", ":!bench").splitlines()
     for file in filter(lambda name: (ROOT / name).is_file(), files):
         (builder.clone / file).parent.mkdir(parents=True, exist_ok=True)

@@ -110,6 +110,13 @@ def test_plugins_come_and_go(installer: str, tmp_path: Path) -> None:
     kv("plugins", "remove", "kvnode_agent_boiler")
     assert "boiler" not in kv("agent", "list")
 
+    kv = partial(kv, KV_SANDBOX=str(tmp_path / "sandbox"))
+    kv("agent", "new", "pump.py")
+    text = (tmp_path / "pump.py").read_text().replace("dependencies = []", 'dependencies = ["pathspec"]')
+    (tmp_path / "pump.py").write_text(f"{text}import pathspec\n")
+    kv("plugins", "add", "pump.py")
+    assert "valves on a control box" in kv("agent", "run", "pump", "--help")
+
     broken = Path(shutil.copytree(tmp_path / "kvnode-agent-boiler", tmp_path / "broken"))
     (broken / "kvagent_boiler/agent.py").write_text("raise RuntimeError('no boiler here')\n")
     with pytest.raises(BuildError, match="no boiler here"):
