@@ -17,6 +17,7 @@ from kvnode.service import compose, install
 from kvnode.service.compose_containers import Containers, staged
 from kvnode.service.compose_plugins import ContainerPlugins
 from kvnode.service.compose_project import NODE, NotEditable, Project
+from kvnode.service.compose_services import is_plugin
 from kvnode.service.docker import command, say
 from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, Places
@@ -241,7 +242,7 @@ class ComposeInstaller(Installer):
         if not self.nodes():
             return ["kv node install --secure"]
         folders = list(filter(self._has_key, self._folders()))
-        of_plugins = list(filter(compose.is_plugin, folders))
+        of_plugins = list(filter(is_plugin, folders))
         devices = self._devices_of(["", *(folder for folder in folders if folder not in of_plugins)])
         steps, _ = self._edit_files(devices)
         steps = steps or self._steps_before_start(start=True)
@@ -285,7 +286,7 @@ class ComposeInstaller(Installer):
 
         Returns the user's steps if the files cannot be edited, and whether a device is new to a container.
         """
-        if any(map(compose.is_plugin, devices)):
+        if any(map(is_plugin, devices)):
             self.plugins.folder.make()
         if self.project is not None:
             try:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from kvnode.data.system.agent_files import OF_IMAGE, BadAgentFile, FileEntry, libraries_of, requirements_of
 from kvnode.data.system.entry_points import agent_entry
-from kvnode.service.compose import is_plugin
+from kvnode.service.compose_services import is_plugin
 from kvnode.service.docker import Docker, command, say
 from kvnode.service.errors import NOT_FOUND, REFUSED, ServiceError
 from kvnode.service.plugin_check import run_check

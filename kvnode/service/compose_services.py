@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from kvnode.data.system.entry_points import agent_entry, is_bundled
 from kvnode.data.system.user_folders import PLUGINS
-from kvnode.service.compose import is_plugin
 from kvnode.service.unit import DEVICES
 
 _USB_SERIAL: Final = {
@@ -39,6 +39,13 @@ def further_agent(folder: str) -> dict[str, Any]:
         "working_dir": path,
         "volumes": [_mount(path), *plugin_mounts(folder)],
     }
+
+
+def is_plugin(folder: str) -> bool:
+    """Return True if the folder of a program belongs to an agent that kvnode does not bring."""
+    kind, _, name = folder.partition("-")
+    entry = agent_entry(kind)
+    return bool(name) and (entry is None or not is_bundled(entry))
 
 
 def plugin_mounts(folder: str) -> list[dict[str, Any]]:

@@ -68,7 +68,7 @@ def install_libraries(requirements: Sequence[str], target: Path) -> None:
     """
     if not requirements:
         return
-    pinned = {found.name: found.version for found in reversed(list(distributions())) if found.name}
+    pinned = {package.name: package.version for package in reversed(list(distributions())) if package.name}
     target.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".pip-", dir=target.parent) as folder:
         constraints = Path(folder, "constraints.txt")

@@ -176,6 +176,18 @@ def test_a_system_service_is_not_given_a_users_file(tmp_path: Path) -> None:
         installer_for(Places.of(False, {})).provide_kind(Service("boiler", "house", ()))
 
 
+def test_the_stamp_of_a_package_follows_its_files(tmp_path: Path) -> None:
+    (info := tmp_path / "pump-1.dist-info").mkdir()
+    (info / "METADATA").write_text("Name: pump\nVersion: 1\n")
+    (info / "entry_points.txt").write_text("[kvnode.agents]\npump = kvagent_pump:Pump\n")
+    sys.path.append(str(tmp_path))
+    stamps = {code_stamp("knx"), code_stamp("nothing")}
+    for digest in ("old", "new"):
+        (info / "RECORD").write_text(f"kvagent_pump.py,sha256={digest},9\n")
+        stamps.add(code_stamp("pump"))
+    assert len(stamps - {""}) == 2
+
+
 def write_wheel(folder: Path, name: str, version: int) -> None:
     info = f"{name}-{version}.dist-info"
     with zipfile.ZipFile(folder / f"{name}-{version}-py3-none-any.whl", "w") as wheel:

@@ -35,7 +35,7 @@ def test_commands_parse() -> None:
             anyio.run(parsed, words)
         except click.UsageError as error:
             if not re.search(
-                "does not exist|.boiler.|.dimmer.", error.format_message()
+                "does not exist|.boiler.|.dimmer.|.valves.", error.format_message()
             ):  # the reader's files and plug-in
                 wrong.append(f"{page}: kv {shlex.join(words)}: {error.format_message()}")
     assert not wrong, "\n".join(wrong)

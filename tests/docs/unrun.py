@@ -106,7 +106,7 @@ UNRUN: Final = {
         'docker tag "$(grep /house: images.txt)" kvnode-house': DOWNLOADS,
         "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,
         "pip install 'kvnode[all] @ git+file://localhost/srv/kvnode'": PACKAGES,
-        "kv plugins add boiler.py": PACKAGES,
+        "kv plugins add valves.py": PACKAGES,
     },
     "internals/debug-a-seed": {"make sim SEEDS=1..5000": "takes too long; tests/sim runs the same simulator"},
 }

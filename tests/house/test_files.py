@@ -220,7 +220,7 @@ def test_a_backup_of_format_1_is_restored_and_a_cut_one_refused(tmp_path: FilePa
     with pytest.raises(CliError, match="is damaged"):
         archive.restore_backup(tmp_path / "cut", folders, tmp_path / "first")
     assert not folders["agents"].exists()
-    assert archive.read_header(source) == ("attic", False, [])
+    assert archive.read_header(source) == ("attic", False, [], [])
     archive.restore_backup(source, folders, tmp_path / "second")
     assert (folders["node"] / "kv.sqlite").exists()
     assert (folders["agents"] / "http-house/note").read_text() == "kept\n"

@@ -389,7 +389,7 @@ def test_the_marks_of_late_writes() -> None:
 def test_the_header_of_a_backup_without_the_owners_link(tmp_path: FilePath) -> None:
     with tarfile.open(backup := tmp_path / "attic.tar", "w") as tar:
         tar.add(FOLDER / "backup-header.json", archive.HEADER)
-    assert archive.read_header(backup) == ("attic", True, [["up", "/etc/house", "--install"]])
+    assert archive.read_header(backup) == ("attic", True, [["up", "/etc/house", "--install"]], [])
     assert archive.read_page(backup) == "https://attic:27581/"
 
 

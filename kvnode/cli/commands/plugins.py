@@ -79,7 +79,7 @@ plugins: Final = KvGroup(
 
     The exit code is 1 if --check finds one that does not load, or if --cluster finds a configured agent that no
     machine has run.""",
-    examples=("kv plugins", "kv plugins --check", "kv plugins --cluster", "kv plugins add boiler.py"),
+    examples=("kv plugins", "kv plugins --check", "kv plugins --cluster", "kv plugins add valves.py"),
 )
 
 

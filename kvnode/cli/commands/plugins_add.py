@@ -33,7 +33,7 @@ _mode: Final = click.option(
     "add",
     local=True,
     examples=(
-        "kv plugins add boiler.py",
+        "kv plugins add valves.py",
         "kv plugins add ./kvnode-agent-boiler",
         "kv plugins add git+https://git.example/boiler.git",
     ),
@@ -43,7 +43,7 @@ _mode: Final = click.option(
 async def add(console: Console, plugins: tuple[str, ...], user: bool | None) -> int:
     """Install or replace plug-ins on this machine, check that they load, and restart their agents.
 
-    PLUGIN is an agent in one file, such as boiler.py, with its dependencies in the header of a script (PEP 723). If the
+    PLUGIN is an agent in one file, such as valves.py, with its dependencies in the header of a script (PEP 723). If the
     file does not load, nothing changes. Otherwise it is anything that pip installs: a name, a wheel, a folder such as
     ./boiler, or a git URL.
 
@@ -89,16 +89,16 @@ async def _add_packages(packages: Sequence[str]) -> list[Plugin]:
     # Only a new interpreter sees the new packages.
     check = [sys.executable, "-P", "-m", "kvnode", "plugins", "--check", "--format", "jsonl"]
     rows = map(json.loads, (await anyio.run_process(check, check=False, stderr=None)).stdout.splitlines())
-    found = [Plugin(*(row[field] for field in Plugin._fields)) for row in rows if row["package"] != "kvnode"]
-    found = [plugin for plugin in found if not plugin.where.endswith(f"/{plugin.name}.py")]
-    if not found:
+    foreign = [Plugin(*(row[field] for field in Plugin._fields)) for row in rows if row["package"] != "kvnode"]
+    of_packages = [plugin for plugin in foreign if not plugin.where.endswith(f"/{plugin.name}.py")]
+    if not of_packages:
         complain("installed, but it provides no agent, command, demo or page")
-    kinds = [plugin.name for plugin in found if plugin.kind == KINDS[AGENTS] and not plugin.problem]
+    kinds = [plugin.name for plugin in of_packages if plugin.kind == KINDS[AGENTS] and not plugin.problem]
     if changed := [kind for kind in kinds if code_stamp(kind) != stamps.get(kind)]:
         await _restart_agents(changed)
         if _callers_config().joinpath(CONTAINERS_LINK).is_symlink():
             complain(f"containers get this version of {', '.join(changed)} from their next kv agent install")
-    return found
+    return of_packages
 
 
 async def _restart_agents(kinds: Sequence[str]) -> None:
@@ -127,7 +127,7 @@ async def _local_first(name: str) -> str:
     return f"./{name}" if "/" not in name and await anyio.Path(name, "pyproject.toml").exists() else name
 
 
-@command("remove", local=True, examples=("kv plugins remove boiler.py", "kv plugins remove kvnode-agent-boiler"))
+@command("remove", local=True, examples=("kv plugins remove valves.py", "kv plugins remove kvnode-agent-boiler"))
 @click.argument("plugins", metavar="PLUGIN...", nargs=-1, required=True)
 async def remove(console: Console, plugins: tuple[str, ...]) -> None:
     """Uninstall plug-ins from this machine, named as kv plugins lists their packages.

@@ -50,7 +50,7 @@ def _renamed(text: str, name: str) -> str:
     return text.replace("dimmer", name).replace("Dimmer", name.capitalize())
 
 
-@command("new", examples=("kv agent new boiler.py", "kv agent new boiler", "kv agent new boiler --folder ./boiler"))
+@command("new", examples=("kv agent new valves.py", "kv agent new boiler", "kv agent new boiler --folder ./boiler"))
 @click.argument("name")
 @click.option("--folder", metavar="DIR", help="The package's folder (default kvnode-agent-NAME).")
 async def new(console: Console, name: str, folder: str | None) -> None:

@@ -11,7 +11,6 @@ from kvagents.framework.cli.console import LOG_LEVEL, AgentGroup, load_kind
 from kvagents.framework.kind import AgentKind, Option
 from kvagents.framework.running import registry
 from kvagents.framework.running.run import MACHINE_OPTIONS
-from kvnode.data.text.spelling import did_you_mean
 
 
 class Kinds(AgentGroup):
@@ -36,6 +35,8 @@ class Kinds(AgentGroup):
         try:
             return await super().resolve_command(ctx, args)
         except click.NoSuchCommand as error:
+            from kvnode.data.text.spelling import did_you_mean
+
             name = error.command_name
             problem = f"there is no agent {name!r} on this machine; add your own with kv plugins add"
             raise click.UsageError(problem + did_you_mean(name, registry.known()), ctx) from None
