@@ -42,6 +42,8 @@ def test_two_installed_nodes_replicate(source: str, tmp_path: Path) -> None:
         assert kv("get", "home.temp", "--node", b.address) == "21.5"
     kv("agent", "new", "boiler")
     assert (tmp_path / "kvnode-agent-boiler/kvagent_boiler/agent.py").exists()
+    kv("agent", "new", "pump.py")
+    assert 'kind = "pump"' in (tmp_path / "pump.py").read_text()
 
 
 @pytest.mark.proof
@@ -107,6 +109,13 @@ def test_plugins_come_and_go(installer: str, tmp_path: Path) -> None:
     assert "boiler" in kv("agent", "list")
     kv("plugins", "remove", "kvnode_agent_boiler")
     assert "boiler" not in kv("agent", "list")
+
+    kv = partial(kv, KV_SANDBOX=str(tmp_path / "sandbox"))
+    kv("agent", "new", "pump.py")
+    text = (tmp_path / "pump.py").read_text().replace("dependencies = []", 'dependencies = ["pathspec"]')
+    (tmp_path / "pump.py").write_text(f"{text}import pathspec\n")
+    kv("plugins", "add", "pump.py")
+    assert "valves on a control box" in kv("agent", "run", "pump", "--help")
 
     broken = Path(shutil.copytree(tmp_path / "kvnode-agent-boiler", tmp_path / "broken"))
     (broken / "kvagent_boiler/agent.py").write_text("raise RuntimeError('no boiler here')\n")

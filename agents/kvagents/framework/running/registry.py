@@ -5,6 +5,8 @@ An entry point's name is the agent's kind, its object a subclass of
 
     [project.entry-points."kvnode.agents"]
     weather = "my_weather.agent:Weather"
+
+An agent that is one file, from ``kv plugins add FILE.py``, is found in the same way.
 """
 
 from __future__ import annotations
@@ -34,7 +36,8 @@ def load(kind: str, *, to_plan: bool = False) -> AgentKind[Any]:
     found = known()
     entry = found.get(kind)
     if entry is None:
-        raise RegistryError(f"there is no agent {kind!r}; installed are: {', '.join(found) or 'none'}")
+        kinds = ", ".join(found) or "none"
+        raise RegistryError(f"there is no agent {kind!r}; kv plugins add installs a plug-in; installed are: {kinds}")
     try:
         loaded = entry.load()
         for library in getattr(loaded, "libraries", ()):

@@ -39,7 +39,7 @@ def test_the_registry_finds_our_own(monkeypatch: pytest.MonkeyPatch):
 @pytest.mark.parametrize(
     ("kind", "complaint"),
     [
-        ("nothing", "no agent 'nothing'; installed are: broken, onewire, other"),
+        ("nothing", "no agent 'nothing'; kv plugins add installs a plug-in; installed are: broken, onewire, other"),
         ("broken", "the agent 'broken' of package 'no_such_module' does not load"),
         ("other", "the agent 'other' of package 'json' is not an AgentKind"),
     ],
@@ -81,7 +81,8 @@ async def test_help_of_a_kind(monkeypatch: pytest.MonkeyPatch, capsys: pytest.Ca
         (["run", "onewire", ""], "must not be empty"),
         (["run", "onewire"], "Missing argument"),
         (["run", "broken", "x"], "does not load"),
-        (["run", "nothing", "x"], "No such command"),
+        (["run", "nothing", "x"], "no agent 'nothing' on this machine; add your own with kv plugins add"),
+        (["run", "onewir", "x"], "did you mean onewire?"),
     ],
 )
 async def test_wrong_commands_are_one_line(monkeypatch: pytest.MonkeyPatch, args: list[str], complaint: str):
