@@ -52,6 +52,8 @@ class Description(msgspec.Struct, frozen=True):
     is_simulated: bool = False
     secrets: int = 0
     """The time at which its secrets were changed, so that new ones make another description."""
+    code: str = ""
+    """The same for the code of a plug-in."""
     account: Account | None = None
     log_format: str = ""
 

@@ -68,8 +68,8 @@ def become_user_of(program: Description) -> None:
     for number in granted:
         Prctl.CAP_AMBIENT(_AMBIENT_RAISE, number)
     os.environ.pop("XDG_CONFIG_HOME", None)
-    folder = program.options["data"]
-    os.environ.update(USER=user.pw_name, LOGNAME=user.pw_name, HOME=folder, STATE_DIRECTORY=folder)
+    os.environ.update(USER=user.pw_name, LOGNAME=user.pw_name, HOME=user.pw_dir)
+    os.environ["STATE_DIRECTORY"] = program.options["data"]
 
 
 def become_keeper_of_files() -> None:

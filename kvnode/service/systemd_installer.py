@@ -79,6 +79,7 @@ class SystemdInstaller(Installer):
             groups=_groups(),
             by=service.by,
             after_start=guard.command(service.unit) if servers else (),
+            environment={"XDG_STATE_HOME": self.places.state.parent} if self.places.user else {},  # for plug-ins
         )
         if self.places.user:
             hints = ["loginctl enable-linger: lets it run while you are not logged in", *hints]

@@ -178,6 +178,7 @@ class AgentUnit:
     by: str = "kv agent"
     after_start: Sequence[str] = ()
     """A command that root runs once the agent has started."""
+    environment: Mapping[str, object] = field(default_factory=dict)
 
     @property
     def folder(self) -> str:
@@ -211,6 +212,7 @@ class AgentUnit:
             "TimeoutStopSec=30",
             f"Slice={inner if is_first else _agent_slice(user=self.user)}",
             *([_PAGE_WEIGHT] if self.kind == _PAGE else []),
+            *_environment_lines(self.environment),
         )
         return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), _origin(self.by), order, lines, own)
 
@@ -238,7 +240,7 @@ class HouseUnit:
     def text(self) -> str:
         """The unit file."""
         lines = (
-            *(f"Environment={quoted(f'{key}={value}')}" for key, value in self.environment.items()),
+            *_environment_lines(self.environment),
             *_watchdog_lines(WATCHDOG_S),
             "TimeoutStartSec=infinity",
             "TimeoutStopSec=60",
@@ -248,6 +250,10 @@ class HouseUnit:
         )
         own = (*_HOUSE, *_device_lines(self.devices, ()))
         return _text(self, f"kvnode house {self.name}", HOUSE_MARK, (), lines, own)
+
+
+def _environment_lines(environment: Mapping[str, object]) -> list[str]:
+    return [f"Environment={quoted(f'{key}={value}')}" for key, value in environment.items()]
 
 
 def _origin(by: str) -> str:

@@ -14,6 +14,7 @@ from kvagents.web.command import PORT as WEB_PORT
 from kvhouse.host.hosts import Layout
 from kvnode.cli.trust.key_files import admin_folder
 from kvnode.node.config.load import leaves, variable_of
+from kvnode.service.plugin_folder import PluginFolder
 from tests.docs.literals import default_ports, port_of, product
 from tests.docs.sources import ROOT
 
@@ -53,7 +54,7 @@ def ports_in_schema(schema: Any, name: str = "") -> Iterator[int]:
 def folders_of(layout: Layout, admin: Path) -> set[str]:
     places = layout.places
     folders = (places.state, places.agents, places.configs, places.units, layout.backups, layout.socket.parent, admin)
-    return set(map(str, folders))
+    return set(map(str, (*folders, PluginFolder.of(places).path)))
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from kvnode.data.system.entry_points import AGENTS, complaint, installed
+from kvnode.data.system.entry_points import AGENTS, complaint, installed, is_bundled
 from kvnode.data.text.encodings import decode_text
 
 if TYPE_CHECKING:
@@ -46,13 +46,8 @@ class KindFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def kinds_to_preload(names: set[str]) -> list[str]:
     """Return those of these kinds that may be imported before a fork. A plug-in may be replaced meanwhile."""
-    built_in = (entry for entry in installed(AGENTS) if entry.name in names and is_built_in(entry.module))
+    built_in = (entry for entry in installed(AGENTS) if entry.name in names and is_bundled(entry))
     return [entry.name for entry in built_in if read_kind_file(entry).preload]
-
-
-def is_built_in(module: str) -> bool:
-    """Return True if the kind in this module comes with kvnode."""
-    return module.startswith("kvagents.")
 
 
 def servers_of(*kinds: str) -> list[str]:
