@@ -81,10 +81,13 @@ class Bookkeeper:
             self._outline.note_state(member.rule, self._engine.saved(path), member.link)
             member.check_at = None
         hold_writes = self._safety.writes(self._members.values())
+        suspended = self._engine.suspended
         for path, error in self._engine.errors().items():
             member = self._members[path]
             if holds := hold_writes.get(path):
                 self._outbox.add_holds(member.rule, holds)
+            if path in suspended:  # it may lack a value that has only moved
+                continue
             unheld = self._safety.error(member.rule) if member.rule.is_safety else None
             member.report(member.pending.refusal or unheld or error)
             member.results.report(self._engine)
@@ -112,8 +115,9 @@ class Bookkeeper:
     def _note_seen(self, saving: set[Path]) -> list[Path]:
         """Update what each rule has seen of its ``when``. Return those that must be saved for that reason alone."""
         outdated = []
+        suspended = self._engine.suspended
         for path, member in self._members.items():
-            if not member.keeps_seen:
+            if not member.keeps_seen or path in suspended:
                 continue
             has_changed = member.seen.update(self._engine, member.inputs, is_saving=path in saving)
             if has_changed and path not in saving:

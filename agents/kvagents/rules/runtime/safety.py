@@ -59,14 +59,14 @@ class Safety:
 
     def writes(self, members: Iterable[Member]) -> dict[Path, dict[Path, Any]]:
         """Return the writes that bring the holds up to date, by rule."""
-        concerned = [member for member in members if self._has_holds(member.rule)]
+        concerned = [member for member in members if self.has_holds(member.rule)]
         # A rule may have the name under which a renamed one still holds. Then the stronger decides.
         owners: dict[Path, Rule] = {}
         for rule in sorted((member.rule for member in concerned), key=lambda rule: rule.priority):
             owners |= {hold.path: rule for hold in self._engine.holds(rule.path)}
         return {member.rule.path: self._writes_of(member, owners) for member in concerned}
 
-    def _has_holds(self, rule: Rule) -> bool:
+    def has_holds(self, rule: Rule) -> bool:
         """Return True if a rule wants a hold, or the tree has one of it."""
         if rule.is_safety and self._engine.holds(rule.path):
             return True
