@@ -224,7 +224,7 @@ def _format_element(element: Element) -> str:
     if not element:
         return ":e"
     usual = element.isascii() or typed(element) == element
-    if usual and element.isalnum():
+    if usual and element.isprintable() and _ESCAPES.keys().isdisjoint(element):
         return element
     return "".join(_ESCAPES.get(char) or _format_char(char, usual) for char in element)
 
