@@ -71,8 +71,8 @@ class Hotel:
         self._environment: Final = host_environment(folder, HOST) | {"PYTHONPATH": f"{checkout}:{checkout}/agents"}
         self._login = ""
         self._pid = 0
-        self._lamps: Final = dict.fromkeys(range(rooms), "bedside")
-        """The present name of the lamp that is renamed, by room."""
+        self._lamps: Final = dict.fromkeys(range(rooms), "lamp")
+        """The present name of the lamp that a rule sets, by room."""
 
     def _write_files(self) -> None:
         address = {name: f"127.0.0.1:{port}" for name, port in self.ports.items()}
@@ -157,8 +157,8 @@ class Hotel:
         assert b"1 changed" in await self.kv("apply", "--yes")
 
     async def rename(self) -> None:
-        """Rename one lamp."""
-        room = self._random.randrange(self._rooms)
+        """Rename one lamp that a rule sets. If there are several rooms, it is not in the first."""
+        room = self._rooms - 1 - self._random.randrange(max(self._rooms - 1, 1))
         old = self._lamps[room]
         self._lamps[room] = f"{old}x"
         await self.kv("rename", f"home.room{room}.{old}", f"home.room{room}.{old}x", "--yes")
@@ -175,10 +175,14 @@ class Hotel:
 
     async def uses(self) -> None:
         """Ask what uses one lamp."""
-        assert (await self.page(f"uses/home.room{self._random.randrange(self._rooms)}.lamp"))["rows"]
+        room = self._random.randrange(self._rooms)
+        assert (await self.page(f"uses/home.room{room}.{self._lamps[room]}"))["rows"]
 
     async def longest_wait_s(self) -> float:
-        """Rename a lamp while someone keeps entering and leaving a room. Return the longest wait for its light."""
+        """Rename a lamp while someone keeps entering and leaving the first room. Return the longest wait there.
+
+        In a house of one room, that is the wait for the renamed lamp itself.
+        """
         motion = address_number(POINTS["motion"].state_address(0))
         lamp = address_number(POINTS["lamp"].command_address(0))
         waits_s = []
