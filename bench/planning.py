@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running import registry
-from kvagents.framework.running.bindings import planned
+from kvagents.framework.running.planned import planned
 from kvnode.core.path import Path
 
 ENTRIES: Final = 10_000

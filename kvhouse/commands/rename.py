@@ -53,6 +53,7 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
             refuse_behind(await KeptFiles.read(link, tree, folder), house, "nothing was renamed")
         values, is_taken = await rows_below(link, old), bool(await rows_below(link, new))
         move = plan_move(Rename(old, new), tree, house, values, is_taken)
+        console.last_survey = move.after
         warn(move.warnings)
         lines = [f"{sign} {path}" for sign, path in move.changes]
         changes = [{"sign": sign, "entry": str(path)} for sign, path in move.changes]

@@ -161,7 +161,7 @@ def export_writes(house: House, export: Export, tree: Tree, found: Survey) -> li
             writes.append(applying.put_over(path, entries[path], row))
     record = tree.record.value | record_with(hashes) | _about_hosts(house, export.house, tree, found)
     if PROVIDED in record and not unapplied:
-        record[PROVIDED] = Checked(export.house, found, {}, []).provided()
+        record[PROVIDED] = Checked(export.house, found, {}).provided()
     return [*writes, Put(RECORD, record, tree.record)]
 
 

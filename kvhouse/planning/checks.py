@@ -6,8 +6,9 @@ Entries that are only in the tree take part, because they provide values too. Th
 from __future__ import annotations
 
 import platform
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final
 
 from kvagents.framework.claims.buses import network_bus
@@ -49,7 +50,12 @@ class Checked:
     house: House
     survey: Survey
     foreign: Mapping[Path, Any]
-    warnings: list[str]
+    find_warnings: Callable[[], list[str]] = list
+
+    @cached_property
+    def warnings(self) -> list[str]:
+        """The warnings. They are looked for on demand, since a rename and a host's own checks show none."""
+        return self.find_warnings()
 
     def provided(self) -> list[str]:
         """Return patterns for the paths that exist although nothing declares them, for the record of an apply.
@@ -134,20 +140,25 @@ def check(
             errors.append(where.says(problem.message))
     if errors:
         raise Invalid(list(dict.fromkeys(errors)))
-    doubts += [*_rival_controllers(found), *_rival_rules(found), *_far_rules(house, found), *_empty_tiles(house, found)]
-    doubts += [*device_warnings(entries, found), *_thermostats(found)]
-    known = KnownNames()
-    if is_complete:
-        hosts = {*house.hosts, platform.node()}
-        known = known_names(found, entries, values=[*house.values, *declared], hosts=hosts, job_hosts=_job_hosts(house))
-    said = {(problem.path, problem.key) for problem in (*problems, *doubts)}
-    doubts += [warning for warning in lint(found, known) if (warning.path, warning.key) not in said]
-    for problem in (*doubts, *_formulas_as_text(house, found)):
-        where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
-        warnings.append(str(problem) if where is None else where.says(problem.message))
-    for path, value in house.entries.items():
-        warnings += star_mistakes(path, value)
-    return Checked(house, found, foreign, [*warnings, *_unconnected(house, found, declared)])
+
+    def find_warnings() -> list[str]:
+        doubts.extend([*_rival_controllers(found), *_rival_rules(found), *_far_rules(house, found)])
+        doubts.extend([*_empty_tiles(house, found), *device_warnings(entries, found), *_thermostats(found)])
+        known = KnownNames()
+        if is_complete:
+            hosts = {*house.hosts, platform.node()}
+            values = [*house.values, *declared]
+            known = known_names(found, entries, values=values, hosts=hosts, job_hosts=_job_hosts(house))
+        said = {(problem.path, problem.key) for problem in (*problems, *doubts)}
+        doubts.extend(warning for warning in lint(found, known) if (warning.path, warning.key) not in said)
+        for problem in (*doubts, *_formulas_as_text(house, found)):
+            where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
+            warnings.append(str(problem) if where is None else where.says(problem.message))
+        for path, value in house.entries.items():
+            warnings.extend(star_mistakes(path, value))
+        return [*warnings, *_unconnected(house, found, declared)]
+
+    return Checked(house, found, foreign, find_warnings)
 
 
 def survey_of(house: House, entries: Mapping[Path, Any], earlier: Survey | None = None) -> Survey:

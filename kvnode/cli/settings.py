@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
@@ -20,7 +20,7 @@ class GlobalOptions:
     entries of agents that the command has written.
     """
 
-    __slots__ = ("configured", "endless", "format", "node", "timeout_given", "timeout_s")
+    __slots__ = ("configured", "endless", "format", "last_survey", "node", "timeout_given", "timeout_s")
 
     def __init__(self) -> None:
         self.node: str | None = None
@@ -29,6 +29,8 @@ class GlobalOptions:
         self.timeout_given = False
         self.endless = False
         self.configured: set[Path] = set()
+        self.last_survey: Any = None
+        """The command's plan of all agents, if it has made one. The follow-up of `configured` starts from it."""
 
 
 def settings_of(ctx: click.Context) -> GlobalOptions:

@@ -6,7 +6,7 @@ from typing import Any
 
 from kvagents.framework import Config
 from kvagents.framework.running import registry
-from kvagents.framework.running.bindings import Planned, planned
+from kvagents.framework.running.planned import Planned, planned
 from kvnode.core.path import Path
 from kvnode.model.trial import HouseTrial
 

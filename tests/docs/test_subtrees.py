@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from kvagents.framework.claims.claim import Claim
-from kvagents.framework.running.agent import ROOT as AGENT
+from kvagents.framework.kind import ROOT as AGENT
 from kvnode.core.history import Keep
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Pattern

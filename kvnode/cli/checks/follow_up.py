@@ -32,6 +32,7 @@ async def follow_up(console: Console, *, may_admit: bool) -> None:
                 if entry.name == "agent":
                     see_to_agents = import_module("..missing_step", entry.module).see_to_agents
                     written = frozenset(console.configured)
-                    await see_to_agents(link, trust, written, may_admit=may_admit, is_house=is_house)
+                    earlier = console.last_survey
+                    await see_to_agents(link, trust, written, may_admit=may_admit, is_house=is_house, earlier=earlier)
     except* (KvError, CliError, OSError) as errors:
         complain(f"warning: cannot tell whether the agent can use its new entries: {unwrap(errors)}")

@@ -30,10 +30,16 @@ def installed(group: str) -> list[EntryPoint]:
 
 @lru_cache(maxsize=16)
 def _read(group: str, folders: tuple[tuple[str, int], ...]) -> EntryPoints:
+    entries: EntryPoints = _read_all(folders).select(group=group)
+    return entries
+
+
+@lru_cache(maxsize=1)
+def _read_all(folders: tuple[tuple[str, int], ...]) -> Any:
     """This opens every installed package, so the result is kept until one of their `folders` changes."""
     from importlib.metadata import entry_points
 
-    return entry_points(group=group)
+    return entry_points()
 
 
 def is_bundled(entry: EntryPoint) -> bool:

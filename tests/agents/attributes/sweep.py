@@ -12,8 +12,8 @@ from kvagents.framework import AgentKind, Config, Problem, checker_for
 from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.schema_check import resolved
 from kvagents.framework.running import registry
-from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.lint import lint
+from kvagents.framework.running.planned import planned
 from kvagents.framework.running.survey import survey
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema

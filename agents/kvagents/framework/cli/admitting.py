@@ -18,8 +18,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.configured_rights import configured_rights, is_by_an_agent
 from kvagents.framework.cli.console import Console
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.running.agent import ROOT
+from kvagents.framework.kind import ROOT, AgentKind
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.running.rights import Rules, mode_of, rights_from, sample_of
 from kvagents.framework.running.start_options import apply_options

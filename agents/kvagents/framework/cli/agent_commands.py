@@ -24,11 +24,10 @@ from kvagents.framework.cli.console import (
 )
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.run_options import Kinds, params_of
-from kvagents.framework.kind import AgentKind
+from kvagents.framework.kind import ROOT, AgentKind
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
-from kvagents.framework.running.agent import ROOT
-from kvagents.framework.running.bindings import planned
+from kvagents.framework.running.planned import planned
 from kvagents.framework.running.run import agent_launch, machine_of, options_of
 from kvagents.framework.tree.reads import entries_below
 from kvnode.core.path import ROOT as TREE

@@ -6,10 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from kvagents.framework.kind import AgentKind
+from kvagents.framework.kind import ROOT, AgentKind
 from kvagents.framework.planning.use import Use
 from kvagents.framework.running import rights
-from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.rights import Rules
 from kvagents.framework.running.survey import survey
 from kvagents.framework.toolbox.adoption import is_by_its_agent

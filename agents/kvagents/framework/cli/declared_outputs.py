@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework.cli.admitting import Candidate, users_of
 from kvagents.framework.cli.console import ConsoleSession, warn
-from kvagents.framework.running.agent import ROOT
+from kvagents.framework.kind import ROOT
 from kvagents.framework.running.declarations import PendingPoints
 from kvagents.framework.running.survey import Survey, survey, without_rules
 from kvagents.framework.tree.reads import values_below
@@ -42,14 +42,16 @@ async def wait_for_outputs(link: ConsoleSession, agent: Candidate, written: Coll
     await _wait(link, await _permitted_outputs(link, agent, written))
 
 
-async def wait_in_house(link: ConsoleSession, agent: Candidate, written: Collection[Path]) -> None:
+async def wait_in_house(
+    link: ConsoleSession, agent: Candidate, written: Collection[Path], earlier: Survey | None = None
+) -> None:
     """Wait for the points of the `written` entries in a house, which admits its agents, and starts the new ones."""
     states = await _states(link, agent)
     with link.limit():
         hosts = await values_below(link.client, _HOSTS)
     if not hosts and "running" not in states:
         return  # kv up has never run this house
-    surveyed = await _survey(link, agent)
+    surveyed = await _survey(link, agent, earlier)
     pending = _pending(surveyed, _root(agent), written)
     if not pending:
         return
@@ -77,11 +79,11 @@ def _root(agent: Candidate) -> Path:
     return ROOT / (agent.kind.kind, agent.name)
 
 
-async def _survey(link: ConsoleSession, agent: Candidate) -> Survey:
+async def _survey(link: ConsoleSession, agent: Candidate, earlier: Survey | None = None) -> Survey:
     with link.limit():
         entries = await values_below(link.client, _root(agent))
         entries |= await values_below(link.client, ABOUT)
-    return survey(without_rules(entries))
+    return survey(without_rules(entries), earlier=earlier)
 
 
 def _pending(surveyed: Survey, root: Path, written: Collection[Path]) -> PendingPoints:

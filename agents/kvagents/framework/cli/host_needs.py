@@ -8,12 +8,11 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.kind import AgentKind
+from kvagents.framework.kind import ROOT, AgentKind
 from kvagents.framework.machine import SECRETS, Machine
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running import registry
-from kvagents.framework.running.agent import ROOT
-from kvagents.framework.running.bindings import planned
+from kvagents.framework.running.planned import planned
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.running.survey import by_agent
 from kvagents.framework.tree.reads import entries_below

@@ -41,15 +41,14 @@ from kvagents.framework.cli.systemd import (
     report_remaining_access,
     warn_of_host,
 )
-from kvagents.framework.kind import AgentKind
+from kvagents.framework.kind import ROOT, AgentKind
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.time_attributes import zone_of
 from kvagents.framework.planning.use import Tie
-from kvagents.framework.running.agent import ROOT
-from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.config_watch import override
+from kvagents.framework.running.planned import planned
 from kvagents.framework.running.run import machine_of, options_of
 from kvagents.framework.tree.reads import entries_below
 from kvnode.client import KvError

@@ -12,6 +12,7 @@ from kvagents.framework.cli.declared_outputs import is_running, wait_for_outputs
 from kvagents.framework.planning.use import Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.rights import mode_of, origin_among, rights_from, sample_of
+from kvagents.framework.running.survey import Survey
 from kvagents.framework.tree.grants import shortened
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import complain
@@ -24,11 +25,17 @@ from kvnode.service.installation import Installation, how_to_run
 
 
 async def see_to_agents(
-    link: CommandSession, trust: TrustSet | None, written: Collection[Path], *, may_admit: bool, is_house: bool
+    link: CommandSession,
+    trust: TrustSet | None,
+    written: Collection[Path],
+    *,
+    may_admit: bool,
+    is_house: bool,
+    earlier: Survey | None = None,
 ) -> None:
     """Check that the agents of the `written` entries run, have the rights, and take commands.
 
-    With `may_admit`, sign missing rights. A house does that itself.
+    With `may_admit`, sign missing rights. A house does that itself. An `earlier` survey saves work.
     """
     user = link.client.user
     if trust is not None and user is not None and not rights_of(trust, user).operator:
@@ -39,7 +46,7 @@ async def see_to_agents(
         except registry.RegistryError:
             continue  # it runs on a machine that has its libraries
         if is_house:
-            await wait_in_house(link, agent, written)
+            await wait_in_house(link, agent, written, earlier)
             continue
         if trust is not None and users_of(trust, agent):
             await _see_to_rights(link, trust, agent, written, may_admit=may_admit)

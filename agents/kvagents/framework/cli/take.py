@@ -8,7 +8,7 @@ import asyncclick as click
 
 from kvagents.framework.claims.home import place_of
 from kvagents.framework.cli.console import Console, command
-from kvagents.framework.running.agent import ROOT
+from kvagents.framework.kind import ROOT
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import ABSENT

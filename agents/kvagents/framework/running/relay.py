@@ -13,8 +13,8 @@ from anyio.abc import SocketStream
 
 from kvagents.framework.claims.membership import Membership
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.config_watch import Configuration
+from kvagents.framework.running.planned import planned
 from kvnode.client import Address, Client, KvError, parse_address
 from kvnode.core.path import Path
 from kvnode.data.system.wakeup import Wakeup

@@ -20,8 +20,8 @@ from kvagents.framework.planning.memo import Memo, is_same
 from kvagents.framework.planning.presses import SET
 from kvagents.framework.planning.use import ADOPTS, READS, WRITES, Tie, Use, uses_of
 from kvagents.framework.running import registry
-from kvagents.framework.running.bindings import Planned
-from kvagents.framework.running.bindings import planned as planned
+from kvagents.framework.running.planned import Planned
+from kvagents.framework.running.planned import planned as planned
 from kvagents.framework.running.survey_devices import AnnotatedDevices
 from kvagents.framework.toolbox.adoption import USUAL_DEST, element_of, requested_places
 from kvagents.framework.toolbox.moved_in import device_names, namesakes

@@ -20,8 +20,8 @@ import anyio
 from kvagents.framework import link as context
 from kvagents.framework.claims.claim import Claim
 from kvagents.framework.claims.process import Process
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.running.agent import ROOT, Agent
+from kvagents.framework.kind import ROOT, AgentKind
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.reads import value_at, values_below

@@ -4,7 +4,7 @@ import pytest
 
 from kvagents.framework import Config
 from kvagents.framework.driving.addresses import Addresses
-from kvagents.framework.running.bindings import planned
+from kvagents.framework.running.planned import planned
 from kvagents.mqtt.agent import Mqtt
 from kvnode.core.path import Path
 from kvnode.model.holds import Decision

@@ -6,7 +6,7 @@ import pytest
 
 from kvagents.framework import Config, read_converter
 from kvagents.framework.running import registry
-from kvagents.framework.running.bindings import planned
+from kvagents.framework.running.planned import planned
 from kvnode.core.path import Path
 
 ROOT = Path.parse("agent.gpio.house")
