@@ -31,6 +31,8 @@ _FIXED: Final = {
     0xD7: 9,
     0xD8: 17,
 }
+_RUN: Final = 64
+"""In a long list, up to this many numbers of one format are skipped at once."""
 
 
 def is_too_deep(data: bytes, most: int) -> bool:
@@ -49,9 +51,13 @@ def _depth(data: bytes) -> int:
     deepest = pos = 0
     while pos < len(data):
         size, items = _step(data, pos)
-        pos += size
+        count = 1
+        if left and left[-1] >= _RUN and data[pos] in _FIXED:
+            heads = data[pos : pos + _RUN * size : size]
+            count = len(heads) - len(heads.lstrip(heads[:1]))
+        pos += size * count
         if left:
-            left[-1] -= 1
+            left[-1] -= count
         if items:
             left.append(items)
             deepest = max(deepest, len(left))

@@ -36,3 +36,12 @@ def test_a_container_ends_with_its_last_item(size: int) -> None:
     for container in (items, dict(enumerate(items))):
         assert depth_is([container, [[0]]], 3)
         assert depth_is([container, 0], 3)
+
+
+@pytest.mark.parametrize("size", [63, 64, 65, 200])
+def test_a_run_of_numbers_ends_with_its_list_or_at_another_format(size: int) -> None:
+    for number in (21.3, None, *NUMBERS):
+        run = [number] * size
+        assert depth_is([run, *run, [0]], 2)
+        assert depth_is([*run, [[0]], *run], 3)
+        assert depth_is([[*run, 1.5, 2**40, *run], [*run, [0]]], 3)
