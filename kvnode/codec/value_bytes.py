@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
+from math import isnan
 from typing import Any, Final
 
 import msgspec
@@ -76,6 +77,8 @@ def short(key: object) -> str:
 _encode: Final = msgspec.msgpack.Encoder().encode
 _AS_IS: Final = frozenset({type(None), bool})
 _QUICK_BYTES: Final = 1 << 16
+_LONG: Final = 32
+"""A list of this length is checked as a whole before its items are looked at one by one."""
 _NAN: Final = float("nan")
 
 
@@ -114,6 +117,16 @@ def _room_after(values: Iterable[Any], room: int, depth: int) -> int:
         if room < 0:
             break
     return room
+
+
+def _size_of_numbers(items: Sequence[Any]) -> int:
+    """Return the budget for a list of only floats or only integers that need no conversion. Otherwise return 0."""
+    types = set(map(type, items))
+    if types == {float} and not any(map(isnan, items)):
+        return 9 * len(items)
+    if types == {int} and min(items) >= _MIN_INT and max(items) <= _MAX_INT:
+        return len(items)
+    return 0
 
 
 def _too_large() -> ValueTooLarge:
@@ -164,9 +177,12 @@ class _Packer:
         if self.budget < 0:
             raise _too_large()
 
-    def plain_list(self, value: Iterable[Any], depth: int) -> list[Any]:
+    def plain_list(self, value: Sequence[Any], depth: int) -> list[Any]:
         _check_depth(depth)
         self.spend(0)
+        if len(value) >= _LONG and (size := _size_of_numbers(value)):
+            self.spend(size - 1)
+            return list(value)
         out: list[Any] = []
         try:
             for item in value:
@@ -317,6 +333,8 @@ def _check_decoded(value: Any, depth: int) -> None:
             if type(key) is not str:
                 check_key(key, ValueDecodeError)
         items = value.values()
+    elif len(value) >= _LONG and {dict, list}.isdisjoint(map(type, value)):
+        return
     for item in items:
         if type(item) is dict or type(item) is list:
             _check_decoded(item, depth + 1)

@@ -70,6 +70,8 @@ class Catalogue:
 
 def recordable(value: Any) -> Any:
     """Return a value as a finite number, boolean or short text, or None if it cannot be recorded."""
+    if type(value) is float and abs(value) < LARGEST:  # only a shortcut
+        return value
     found = as_recorded(value)
     if isinstance(found, str):
         return found if len(found) <= LONGEST_TEXT else None

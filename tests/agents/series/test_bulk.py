@@ -156,3 +156,13 @@ def test_times_are_written_without_loss(number: int, step: int):
     time = number - number % step
     expected = (EPOCH + time * MICROSECOND).isoformat(timespec="microseconds" if time % 1_000 else "milliseconds")
     assert iso(time) == expected.replace("+00:00", "Z")
+
+
+@pytest.mark.parametrize("rest", ["Z", ".5Z", ".123456789+05:30", "-01:00", "", ".25", "+24:00", "z", " UTC", "Z "])
+def test_the_shortcut_for_zoned_times_agrees_with_the_one_for_all_times(rest: str):
+    for day in ("2026-01-31T23", "1999-12-31 00", "2026-02-30T12", "2026-01-31T24", "31.01.2026 12"):
+        for clock in (":59:59", ":00:00", ":60:00", ":30", ":30+01", ":30:6"):
+            text = day + clock + rest
+            time = cells.iso_datetime(text)
+            has_shortcut = time is not None and time.tzinfo is not None and clock.count(":") == 2
+            assert cells.zoned_time(text) == ((time - EPOCH) // MICROSECOND if has_shortcut else None), text

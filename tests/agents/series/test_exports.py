@@ -70,7 +70,7 @@ def read(tmp_path: Path, zone: Callable[[str], None]) -> Read:
 )
 def test_layouts(read: Read, text: str, expected: list[Any]):
     rows = read(text)
-    assert [(row.name, *row[2:]) for row in rows] == expected
+    assert [(row.name, row.value, row.unit, row.record) for row in rows] == expected
     assert {iso(row.time) for row in rows} == {TEN}
 
 

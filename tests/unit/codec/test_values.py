@@ -390,3 +390,12 @@ def test_a_raw_part_of_a_message_is_taken() -> None:
 def test_every_error_is_a_value_error() -> None:
     assert issubclass(ValueCodecError, ValueError)
     assert {ValueTypeError, ValueTooLarge, ValueDecodeError} == set(ValueCodecError.__subclasses__())
+
+
+@pytest.mark.parametrize("odd", [0.5, 7, -math.nan, 2**64, -(2**63) - 1, True, [1]])
+@pytest.mark.parametrize("usual", [21.5, 7])
+def test_a_long_list_of_numbers_is_packed_like_its_items(usual: float, odd: Any):
+    items = [usual] * 40 + [odd]
+    packed = pack(items, canonical=True)
+    assert packed[3:] == b"".join(pack(item, canonical=True) for item in items)
+    assert repr(unpack(packed)) == repr(items)

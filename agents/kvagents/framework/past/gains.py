@@ -18,7 +18,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 REACH: Final = 12
 NOISE: Final = 0.1
@@ -33,7 +35,7 @@ BRIEF: Final = 900_000_000
 """Up to three low readings within this many microseconds are a dip, however they return."""
 
 
-class TrackChange(NamedTuple):
+class TrackChange(msgspec.Struct, frozen=True, gc=False):
     """A value that differs from the one before it, with its time and its position in the track."""
 
     value: float

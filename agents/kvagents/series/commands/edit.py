@@ -161,9 +161,11 @@ class _Selection:
         """Yield the points by path, a batch at a time."""
         latest = micros(datetime.now().astimezone()) + DAY
         batch: dict[str, list[Point]] = defaultdict(list)
-        for count, (name, time, given, unit, record) in enumerate(rows, 1):
-            self.names.add(name)
-            if (path := self.target(name)) and self.start <= time < self.end:
+        for count, row in enumerate(rows, 1):
+            time = row.time
+            given = row.value
+            self.names.add(row.name)
+            if (path := self.target(row.name)) and self.start <= time < self.end:
                 value = given if type(given) is Span else recordable(given)
                 if time > latest:
                     self.skip(f"{path} at {iso(min(time, NEVER))}: it is in the future")
@@ -171,7 +173,7 @@ class _Selection:
                     expected = f"a number, boolean or text of up to {LONGEST_TEXT} characters"
                     self.skip(f"{path} at {iso(time)}: {quoted(given)} is not {expected}")
                 else:
-                    batch[path].append((time, value, unit, self.record or record))
+                    batch[path].append((time, value, row.unit, self.record or row.record))
             if count % BATCH == 0:
                 yield batch
                 batch = defaultdict(list)
@@ -249,14 +251,15 @@ async def _send(
     with halfway(), console.progress(total) as progress:
         for path, part in parts:
             _, _, unit, record = part[0]
-            points = [point for point in part if type(point[1]) is not Span]
+            spans = [point[1] for point in part if type(point[1]) is Span]
+            points = [point for point in part if type(point[1]) is not Span] if spans else part
             arguments = {
                 "path": path,
                 "unit": unit,
                 "record": record,
                 "times": [point[0] for point in points],
                 "values": [point[1] for point in points],
-                "hours": wire.from_spans([point[1] for point in part if type(point[1]) is Span]),
+                "hours": wire.from_spans(spans),
             }
             with portion("importing", len(part), "row"):
                 added, hours = max([(await call(kv, agent, "insert", arguments))[0] for agent in agents])
@@ -275,8 +278,11 @@ def _parts(staging: Staging, ties: Mapping[str, set[int]]) -> Iterator[tuple[str
 
 def _most_bytes(values: Sequence[Any]) -> int:
     """Return the size in a call of the largest of these rows."""
-    longest = max((len(value.encode(errors="replace")) for value in values if type(value) is str), default=0)
-    return max(POINT_BYTES + longest, HOUR_BYTES if Span in map(type, values) else 0)
+    types = set(map(type, values))
+    longest = 0
+    if str in types:
+        longest = max(len(value.encode(errors="replace")) for value in values if type(value) is str)
+    return max(POINT_BYTES + longest, HOUR_BYTES if Span in types else 0)
 
 
 async def delete(

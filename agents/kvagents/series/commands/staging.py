@@ -93,6 +93,10 @@ class Staging:
                 seen = {run.first: seen[run.first]} if run.first in seen else {}
             reach = max(reach, run.last)
             times, values, *_ = self._columns(run)
+            points = dict(zip(times, values, strict=True))
+            if len(points) == len(times) and seen.keys().isdisjoint(points) and Span not in map(type, values):
+                seen |= points
+                continue
             for time, value in zip(times, values, strict=True):
                 if not isinstance(value, Span):
                     other = seen.setdefault(time, value)

@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import cache, lru_cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
+
+import msgspec
 
 from kvagents.framework.past.track import HOUR, SECOND
 
@@ -18,7 +20,7 @@ class BadFile(ValueError):
     """A fault of the whole file, even if it shows while one record is read."""
 
 
-class Row(NamedTuple):
+class Row(msgspec.Struct, frozen=True, gc=False):
     """A point, or a whole hour if `value` is a Span. The time is in microseconds; an empty name means "unnamed"."""
 
     name: str

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 from typing import Any, Final
 
 from kvagents.framework import shown
@@ -34,6 +35,7 @@ _YEAR_LAST: Final = re.compile(r"(\d\d?)[-/](\d\d?)[-/](?:\d{4}|\d\d)(?!\d)")
 _ISO: Final = re.compile(
     r"[12]\d{3}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[-+]\d\d:\d\d)?", re.ASCII
 )
+_YEAR_2000: Final = datetime(2000, 1, 1, tzinfo=UTC)
 _COMPACT: Final = re.compile(r"(20\d\d)([01]\d)([0-3]\d)([0-2]\d)([0-5]\d)([0-5]\d)?")
 
 
@@ -96,6 +98,39 @@ def iso_datetime(cell: str) -> datetime | None:
         return datetime.fromisoformat(cell) if _ISO.fullmatch(cell) else None
     except ValueError:
         return None
+
+
+def zoned_time(cell: str) -> int | None:
+    """Return a time like ``2026-01-31T12:30:00Z`` in microseconds since 1970, or None for any other form.
+
+    This is a shortcut for :func:`read_datetime`. The parts of such times repeat, and are remembered.
+    """
+    if (rest := _fraction_and_zone(cell[19:])) is None:
+        return None
+    hour = _hour(cell[:13])
+    clock = _minute_and_second(cell[13:19])
+    return None if hour is None or clock is None else hour + clock + rest
+
+
+def _since_2000(cell: str) -> int | None:
+    time = iso_datetime(cell)
+    return None if time is None or time.tzinfo is None else (time - _YEAR_2000) // MICROSECOND
+
+
+@lru_cache(256)
+def _hour(text: str) -> int | None:
+    time = _since_2000(f"{text}:00:00Z")
+    return None if time is None else time + (_YEAR_2000 - EPOCH) // MICROSECOND
+
+
+@lru_cache(4_096)
+def _minute_and_second(text: str) -> int | None:
+    return _since_2000(f"2000-01-01T00{text}Z") if text.count(":") == 2 else None
+
+
+@lru_cache(4_096)
+def _fraction_and_zone(text: str) -> int | None:
+    return _since_2000(f"2000-01-01T00:00:00{text}")
 
 
 def read_datetime(cell: str, form: str | None = None, is_day_first: bool | None = None) -> datetime:

@@ -14,7 +14,7 @@ from typing import Any, Final
 from kvagents.framework import shown
 from kvagents.framework.past.track import AMOUNT
 from kvagents.series.formats import Hints, Row
-from kvagents.series.formats.cells import iso_datetime, read_datetime, read_value, split_unit
+from kvagents.series.formats.cells import iso_datetime, read_datetime, read_value, split_unit, zoned_time
 from kvagents.series.formats.habits import Habits, Lines
 from kvagents.series.formats.header import Header, find_header
 from kvagents.series.formats.timeline import Timeline
@@ -52,6 +52,8 @@ class _Table:
         header = self._header
         hints = self._hints
         path_column = next(iter(header.having("path")), None)
+        time_column = header.times[0]
+        width = len(header.cells)
         label_columns = self._habits.labels
         unit_columns = _unit_columns(header, self._habits)
         columns = [(at, unit_columns.get(at)) for at in header.columns]
@@ -61,12 +63,15 @@ class _Table:
         for number, cells in records:
             path = "" if path_column is None else cells[path_column].removeprefix("'")
             labels = tuple(cells[at] for at in label_columns if cells[at]) if label_columns else ()
-            try:
-                written_time, is_period = self._time_of(cells)
-                time = timelines[path, labels].place(written_time)
-            except ValueError as error:
-                hints.reject(error, number)
-                continue
+            time = zoned_time(cells[time_column]) if self._may_be_iso and len(cells) == width else None
+            is_period = False
+            if time is None:
+                try:
+                    written_time, is_period = self._time_of(cells)
+                    time = timelines[path, labels].place(written_time)
+                except ValueError as error:
+                    hints.reject(error, number)
+                    continue
             for at, unit_column in columns:
                 if not (cells[at] or path):
                     continue
@@ -189,6 +194,8 @@ def _json_row(line: str, timelines: dict[str, Timeline], hints: Hints) -> Row:
     if path not in timelines:
         zones = {title.role: title.zone for title in map(read_title, fields)}
         timelines[path] = Timeline(hints.zone or zones.get("time") or zones.get("date"))
-    time = timelines[path].place(read_datetime(when, hints.time_format))
+    time = None if hints.time_format else zoned_time(when)
+    if time is None:
+        time = timelines[path].place(read_datetime(when, hints.time_format))
     unit = given.get("unit")
     return Row(path, time, value, str(unit) if unit else None)
