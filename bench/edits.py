@@ -68,8 +68,8 @@ class Hotel:
         self._folder: Final = folder
         self._rooms: Final = rooms
         self._random: Final = random.Random(seed)
-        self._environment: Final = host_environment(folder, HOST) | {"PYTHONPATH": f"{checkout}:{checkout}/agents"}
-        self._login = ""
+        self.environment: Final = host_environment(folder, HOST) | {"PYTHONPATH": f"{checkout}:{checkout}/agents"}
+        self.login = ""
         self._pid = 0
         self._lamps: Final = dict.fromkeys(range(rooms), "lamp")
         """The present name of the lamp that a rule sets, by room."""
@@ -90,7 +90,7 @@ class Hotel:
         log = self._folder / "log"
         command = [sys.executable, "-m", "kvnode", "up", "house"]
         with log.open("w") as out:
-            up = await anyio.open_process(command, env=self._environment, cwd=self._folder, stdout=out, stderr=out)
+            up = await anyio.open_process(command, env=self.environment, cwd=self._folder, stdout=out, stderr=out)
         self._pid = up.pid
         try:
             with anyio.fail_after(PATIENCE_S):
@@ -100,7 +100,7 @@ class Hotel:
             await self.line.hurry()
             await self.kv("user", "add", "eva", "--operator")
             token = json.loads(await self.kv("user", "token", "eva", "bench", "--format", "json"))["token"]
-            self._login = f"Bearer eva:{token}"
+            self.login = f"Bearer eva:{token}"
             yield
         finally:
             up.terminate()
@@ -110,7 +110,7 @@ class Hotel:
     async def kv(self, *words: str) -> bytes:
         """Run a command."""
         command = [sys.executable, "-m", "kvnode", *words, "--timeout", "60"]
-        done = await anyio.run_process(command, env=self._environment, cwd=self._folder / "house", check=False)
+        done = await anyio.run_process(command, env=self.environment, cwd=self._folder / "house", check=False)
         assert done.returncode == 0, done.stderr.decode()
         return done.stdout
 
@@ -118,7 +118,7 @@ class Hotel:
         """Make one request of the page."""
         url = f"http://127.0.0.1:{self.ports['web']}/api/v1/{route}"
         async with (
-            aiohttp.ClientSession(headers={"Authorization": self._login}) as session,
+            aiohttp.ClientSession(headers={"Authorization": self.login}) as session,
             session.request("GET" if body is None else "POST", url, json=body) as response,
         ):
             assert response.ok, await response.text()

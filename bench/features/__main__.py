@@ -19,19 +19,24 @@ from typing import Final
 import bench
 from bench.bytecode import compile_kvnode
 from bench.compare import load_average
-from bench.features import edits, series, topics, values
+from bench.features import agents, edits, house, series, topics, values
 from bench.features.trial import KVNODE, SIZES, Group, Job, Trial
 from bench.report import table
 from bench.server import Missing
 
 GROUPS: Final = (
     edits.EDITS,
+    house.HOUSE,
+    agents.CONVERTING,
+    agents.CALENDAR,
+    agents.INVENTORY,
     series.IMPORTING,
     series.QUERYING,
     values.WRITING,
     values.READING,
     values.ONE_AT_A_TIME,
     topics.TOPICS,
+    topics.DISCOVERY,
 )
 HEADINGS: Final = ("row", "size", "kvnode", "rival", "ratio", "largest shares")
 SHARES: Final = 3

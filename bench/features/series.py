@@ -9,6 +9,7 @@ from typing import Final
 
 import anyio
 
+from bench.features.commands import command, request
 from bench.features.systems import House, Sqlite
 from bench.features.trial import KVNODE, Group, Job, Row, Trial, check
 from kvagents.framework.past import Past
@@ -82,6 +83,14 @@ def _importing(suffix: str) -> Job:
         check(json.loads(answer)["points"], house.trial.count)
 
     return job
+
+
+def _rename(house: House) -> None:
+    branch = f"branch{next(house.trial.serial_numbers)}"
+    house.run("series", "import", write_points(house.trial, branch, "csv"))
+    with house.trial.timed():
+        house.run("series", "rename", branch, f"{branch}x")
+    check(f"{branch}x.sensor0" in house.run("series", "list"), expected=True)
 
 
 def _check_lines(trial: Trial, file: str) -> None:
@@ -162,6 +171,7 @@ IMPORTING: Final = Group(
         Row("kv series import", _importing("csv"), _sqlite_import),
         Row("kv series import, JSON lines", _importing("jsonl")),
         Row("kv series import, line protocol", _importing("lp")),
+        Row("kv series rename", _rename),
     ),
 )
 QUERYING: Final = Group(
@@ -173,6 +183,10 @@ QUERYING: Final = Group(
         Row("kv series export, JSON lines", _exporting("out.jsonl")),
         Row("kv series export, line protocol", _exporting("out.lp")),
         Row("kv series query by day", _query_by_day, _sqlite_by_day),
+        command("series list", prints=f"{STORED}.sensor0"),
+        command("series plot", f"{STORED}.sensor0 --since {DAYS}d", prints=f"{STORED}.sensor0"),
+        command("series delete", f"{STORED}.# --above 0 --since {DAYS}d", prints="would delete", note="preview"),
+        request(f"totals/{STORED}.sensor0?start={DAYS}d&by=day", has="rows"),
         Row("series changes, async", _changes),
         Row("series plots, HTTP", _plot_http),
     ),

@@ -90,6 +90,15 @@ class House(System):
         """The login fields of a CONNECT packet."""
         return {"username": "scripts", "password": self.token.encode()}
 
+    @property
+    def mqtt_options(self) -> list[str]:
+        """The options with which :meth:`mqtt_command` reaches the broker."""
+        return ["--broker", f"127.0.0.1:{self.broker_port}", "--user", "scripts"]
+
+    def mqtt_command(self) -> System:
+        """Return ``kv`` with the password for the broker."""
+        return System(self.trial, KV, {**self.owner, "KV_MQTT_PASSWORD": self.token})
+
     def http(self) -> closing[Http]:
         """Connect to the HTTP API, and log in."""
         http = Http(self.ports["web"], "/api/v1/", {"Authorization": f"Bearer scripts:{self.token}"})

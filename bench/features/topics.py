@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Final
 
+from bench.features.commands import command
 from bench.features.systems import House, Mosquitto
 from bench.features.trial import KVNODE, Group, Row, Trial, check
 from bench.mqtt import Client, connected, publish
@@ -66,8 +68,7 @@ async def _clear(broker: Broker) -> None:
 
 async def _subscribe(broker: Broker) -> None:
     topics, messages = _messages(broker.trial)
-    async with connected(broker.broker_port, **broker.mqtt_login) as writer:
-        await _send(writer, messages, retain=True)
+    await _retain(broker, messages)
     with broker.trial.timed():
         count = await _retained(broker, topics)
     check(count, len(messages))
@@ -83,6 +84,42 @@ async def _pass_on(broker: Broker) -> None:
             await _send(writer, messages, retain=False)
             await reader.until(messages=len(messages))
     check(reader.last, messages[-1][1])
+
+
+async def _retain(broker: Broker, messages: Messages) -> None:
+    async with connected(broker.broker_port, **broker.mqtt_login) as writer:
+        await _send(writer, messages, retain=True)
+
+
+def _publish_lines(house: House) -> None:
+    lines = "".join(f"{payload.decode()}\n" for _, payload in _messages(house.trial)[1])
+    client = house.mqtt_command()
+    with house.trial.timed():
+        client.run("mqtt", "pub", "--topic", "lines", "--lines", *house.mqtt_options, stdin=lines)
+
+
+def _print_retained(house: House) -> None:
+    topics, messages = _messages(house.trial)
+    asyncio.run(_retain(house, messages))
+    client = house.mqtt_command()
+    with house.trial.timed():
+        output = client.run("mqtt", "sub", "--topic", topics, "--count", str(len(messages)), *house.mqtt_options)
+    check(len(output.splitlines()), len(messages))
+
+
+def _announcing(trial: Trial) -> House:
+    """Start a house whose broker has the discovery message of each of many sensors."""
+    house = House(trial, agents={"mqtt": {}})
+    numbers = trial.random()
+    messages = []
+    for number in range(trial.count):
+        device = {"identifiers": [f"device{number // 4}"], "name": f"Device {number // 4}"}
+        kind, unit = numbers.choice((("temperature", "°C"), ("power", "W")))
+        sensor = {"name": f"Sensor {number}", "unique_id": f"sensor{number}", "state_topic": f"sensors/{number}"}
+        sensor |= {"device_class": kind, "unit_of_measurement": unit}
+        messages.append((f"homeassistant/sensor/{number}/config", json.dumps({**sensor, "device": device}).encode()))
+    asyncio.run(_retain(house, messages))
+    return house
 
 
 def _row(name: str, use: Callable[[Broker], Coroutine[None, None, None]]) -> Row:
@@ -101,5 +138,16 @@ TOPICS: Final = Group(
         _row("clear retained, MQTT", _clear),
         _row("subscribe to retained, MQTT", _subscribe),
         _row("live messages, MQTT", _pass_on),
+        Row("kv mqtt pub", _publish_lines),
+        Row("kv mqtt sub", _print_retained),
+    ),
+)
+DISCOVERY: Final = Group(
+    "sensors",
+    (20, 200, 2_000),
+    {KVNODE: _announcing},
+    (
+        command("mqtt discovered", prints="Device 0"),
+        command("mqtt adopt", "house '#' home --dry-run", prints="home.device_0"),
     ),
 )

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 import anyio
 
+from bench.features.commands import command
 from bench.features.systems import Etcd, House
 from bench.features.trial import KVNODE, Group, Job, Row, Trial, check
 from kvnode.client import Client, Put, Uptodate, connect, sync
@@ -83,6 +84,46 @@ def _import_csv(house: House, values: Values) -> None:
     (house.trial.folder / "values.csv").write_text("path,value\n" + "".join(lines))
     with house.trial.timed():
         house.run("import", "csv", "values.csv")
+
+
+def _as_tree(trial: Trial, branch: str) -> str:
+    rooms: dict[str, dict[str, float]] = {}
+    for path, value in values_of(trial, branch):
+        _, room, sensor = path.split(".")
+        rooms.setdefault(room, {})[sensor] = value
+    return json.dumps({branch: rooms}, indent=1)
+
+
+def _with_slashes(trial: Trial, branch: str) -> dict[str, str]:
+    return {path.replace(".", "/"): str(value) for path, value in values_of(trial, branch)}
+
+
+def _as_etcd(trial: Trial, branch: str) -> str:
+    pairs = _with_slashes(trial, branch).items()
+    return json.dumps({"header": {}, "kvs": [Etcd.fields(key=key, value=value) for key, value in pairs]})
+
+
+def _as_consul(trial: Trial, branch: str) -> str:
+    pairs = _with_slashes(trial, branch).items()
+    return json.dumps([{"key": key, "flags": 0, **Etcd.fields(value=value)} for key, value in pairs])
+
+
+def _as_redis(trial: Trial, branch: str) -> str:
+    return json.dumps({path.replace(".", ":"): str(value) for path, value in values_of(trial, branch)})
+
+
+def _as_mosquitto(trial: Trial, branch: str) -> str:
+    return "".join(f"{topic} {payload}\n" for topic, payload in _with_slashes(trial, branch).items())
+
+
+_EXPORTS: Final = {
+    "json": _as_tree,
+    "yaml": _as_tree,
+    "etcd": _as_etcd,
+    "consul": _as_consul,
+    "redis": _as_redis,
+    "mosquitto": _as_mosquitto,
+}
 
 
 def _batches_async(house: House, values: Values) -> None:
@@ -169,6 +210,14 @@ def _saving(*words: str) -> Job:
         check(file.stat().st_size > system.trial.count, expected=True)
 
     return job
+
+
+def _check_backup(house: House) -> None:
+    file = f"backup{next(house.trial.serial_numbers)}"
+    house.run("store", "backup", file)
+    with house.trial.timed():
+        report = house.run("store", "check", file)
+    check("nothing is lost" in report, expected=True)
 
 
 async def _length(items: AsyncIterable[Any]) -> int:
@@ -299,6 +348,11 @@ READING: Final = Group(
         Row("kv dump", _printing("dump", STORED), _ETCD_LIST),
         Row("kv watch --snapshot", _printing("watch", STORED, "--snapshot"), _ETCD_LIST),
         Row("kv store backup", _saving("store", "backup"), _saving("snapshot", "save")),
+        command("tree", STORED, prints="sensor0"),
+        command("type set", f"range {STORED}.# --min -20 --max 40", prints="range"),
+        command("type check", prints="0 problems"),
+        command("store compact", prints="after"),
+        Row("kv store check", _check_backup),
         Row("listing, async", _reading_async("tree")),
         Row("listing, blocking", _reading_blocking("tree")),
         Row("listing, HTTP", _list_http, _etcd_list_http),
@@ -314,6 +368,7 @@ WRITING: Final = Group(
         Row("kv load", _writing(_load), _etcd_load),
         Row("kv delete --recursive", _delete, _etcd_delete),
         Row("kv import csv", _writing(_import_csv)),
+        *(command(f"import {tool}", "{file}", given=given, prints="{count}") for tool, given in _EXPORTS.items()),
         Row("batches, async", _writing(_batches_async)),
         Row("batches, blocking", _writing(_batches_blocking)),
         Row("batches, HTTP", _writing(_batches_http), _etcd_batches_http),

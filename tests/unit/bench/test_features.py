@@ -1,5 +1,6 @@
 """The benchmark of all features runs, counts the servers' time, and notices a wrong result."""
 
+import re
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -8,7 +9,9 @@ import pytest
 
 from bench.features.__main__ import GROUPS
 from bench.features.trial import CALLER, Trial, check
+from bench.features.untimed import UNTIMED
 from bench.features.values import values_of
+from tests.cli.test_main import ALL
 from tests.support.programs import ROOT
 
 BUSY_FOR_EACH_LINE = """
@@ -24,6 +27,18 @@ for _ in sys.stdin:
 def test_rows_have_distinct_names():
     names = [row.name for group in GROUPS for row in group.rows]
     assert len(set(names)) == len(names)
+
+
+def test_each_command_has_a_row_or_a_reason_for_none():
+    names = [re.split("[, ]+", row.name)[1:] for group in GROUPS for row in group.rows if row.name.startswith("kv ")]
+    excused = [name.split() for names in UNTIMED.values() for name in names.split(";")]
+    commands = [list(words) for words in ALL]
+    assert [words for words in excused if words not in commands] == []
+    for words in commands:
+        is_group = any(len(other) > len(words) and other[: len(words)] == words for other in commands)
+        is_timed = any(name[: len(words)] == words for name in names)
+        is_excused = any(words[: len(name)] == name for name in excused)
+        assert is_group or is_timed != is_excused, words
 
 
 def test_the_seed_decides_the_inputs(tmp_path):
