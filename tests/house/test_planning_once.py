@@ -14,12 +14,13 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.memo import Memo
 from kvagents.framework.running.survey import Survey, survey
 from kvagents.knx import config as knx
+from kvagents.rules.agent import Rules
 from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing import language
 from kvagents.rules.parsing.catalogue import catalogue_of
 from kvhouse.editing.moving import plan_move
 from kvhouse.editing.renaming import Rename
-from kvhouse.planning import applying
+from kvhouse.planning import applying, checks
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD, hashes_in, record_of
@@ -132,3 +133,18 @@ async def test_apply_parses_each_rule_once_and_rename_before_and_after(parsed: C
     move = plan_move(Rename(P("home.hall.lamp"), P("home.hall.ceiling")), tree, house, {}, taken=False)
     assert P("home.hall.ceiling") in move.after.points
     assert (parsed["light"], parsed["airing"], parsed["home-hall-fan"]) == (2, 2, 1)
+
+
+def test_the_check_of_an_edited_rule_parses_only_that_one_twice(parsed: Counter[str]) -> None:
+    entries = {RULES / (name,): LIGHT for name in ("light", "other")}
+    assert Rules().breakage(RULES / ("light",), LIGHT | {"for": 5}, entries, {}) == []
+    assert parsed == {"light": 2, "other": 1}
+
+
+def test_warnings_are_looked_for_only_on_demand_and_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    surveys: list[Survey] = []
+    monkeypatch.setattr(checks, "lint", lambda found, known: surveys.append(found) or [])
+    checked = checks.check(house_of(HOUSE))
+    assert surveys == []
+    checked.warnings += ["a further one"]
+    assert (checked.warnings, surveys) == (["a further one"], [checked.survey])

@@ -17,7 +17,7 @@ def new_problems(before: Config, new: Mapping[Path, Any]) -> list[Problem]:
     """Return the problems of the new entries, and those that they would cause in existing ones."""
     after = merged({path: before.value(path) for path in before}, new)
     known = set(read_plan(before).problems)
-    problems = read_plan(Config(before.root, after, before.tree)).problems
+    problems = read_plan(Config(before.root, after, before.tree, memo=before.memo)).problems
     return [problem for problem in problems if not problem.is_warning and (problem.path in new or problem not in known)]
 
 
