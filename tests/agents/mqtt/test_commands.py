@@ -68,7 +68,7 @@ def test_ctrl_c_ends_pub_while_it_waits_for_a_line(node: NodeProcess, tmp_path: 
         words = ("mqtt", "pub", "--broker", f"127.0.0.1:{broker.port}", "-t", "a", "-r", "-l")
         command = ("env", "--default-signal=INT", sys.executable, "-m", "kvnode", *words)
         with subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, env=environment()) as pub:
-            pub.stdin.write(b"x\n")
+            pub.stdin.write(b"x\nunfinished")
             kv.wait_for("mqtt.a", timeout=60)
             pub.send_signal(signal.SIGINT)
             assert pub.wait(60) == 130

@@ -8,6 +8,8 @@ import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime
+from io import BufferedReader
+from itertools import islice
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -163,12 +165,19 @@ async def pub(console: Console, topic: str, message: str | None, file: str | Non
             await client.publish(Publish(topic, payload, given["qos"], given["retain"]))
 
 
+def _read_lines(file: BufferedReader) -> list[bytes]:
+    """Wait for a line, and return it with the other whole lines that have arrived."""
+    arrived = file.peek()
+    return list(islice(file, max(arrived.count(b"\n"), 1))) if arrived else []
+
+
 async def _payloads(message: str | None, file: str | None, *, lines: bool) -> AsyncIterator[bytes]:
     if lines:
         # Python aborts at its exit if a thread is still reading sys.stdin, so the thread gets a file of its own.
         stdin = os.fdopen(sys.stdin.fileno(), "rb", closefd=False)
-        while line := await to_thread.run_sync(stdin.readline, abandon_on_cancel=True):
-            yield line.rstrip(b"\r\n")
+        while block := await to_thread.run_sync(_read_lines, stdin, abandon_on_cancel=True):
+            for line in block:
+                yield line.rstrip(b"\r\n")
     elif file is not None:
         try:
             yield sys.stdin.buffer.read() if file == "-" else await to_thread.run_sync(FilePath(file).read_bytes)
