@@ -28,7 +28,8 @@ values:
   home.power: {kind: power, modbus.house.meter: {register: 1}}
 rules: {light: {while: home.power > 5, do: {home.lamp: true}}}
 '''})))
-print(*sorted(sys.modules.keys() & {"xknx", "pymodbus", "kvagents.rules.engine.engine"}))
+unneeded = {"xknx", "pymodbus", "kvagents.rules.engine.engine", "kvagents.framework.driving.machine"}
+print(*sorted(sys.modules.keys() & unneeded))
 
 for name in ("knx", "modbus", "rules", "series"):
     source = ast.parse(inspect.getsource(inspect.getmodule(registry.load(name))))
