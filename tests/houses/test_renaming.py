@@ -98,6 +98,12 @@ def test_a_room_is_renamed_with_its_loans_holds_and_runs(bus: str, how: str) -> 
     assert changes(story.replace("RENAME", RENAMES[how])) == changes(story.replace("RENAME", ""))
 
 
+def test_without_a_safety_hold_the_rules_of_a_room_are_only_suspended() -> None:
+    lines = BATH.replace("BUS", "mqtt").splitlines()
+    story = "\n".join(line for line in lines if "level: safety" not in line and "main = false" not in line)
+    assert changes(story.replace("RENAME", RENAMES["once"])) == changes(story.replace("RENAME", ""))
+
+
 def test_the_last_press_of_a_button_without_a_driver_is_not_repeated() -> None:
     play("""
         hosts pi
