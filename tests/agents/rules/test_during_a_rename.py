@@ -8,6 +8,7 @@ import pytest
 from kvagents.rules.agent import Rules
 from kvagents.rules.model.renames import notes_of
 from kvnode.core.path import Path
+from tests.agents.rules.test_who_decides import SRC, Blind, house
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
@@ -114,3 +115,16 @@ async def test_all_rules_wait_if_a_safety_hold_moves(is_leaking: bool) -> None:
         await announce(tree, "home.valve", "home.main")
         await put(tree, "home.hall.motion", True)
         assert tree.written("home.hall.lamp") == ([] if is_leaking else [True])
+
+
+@pytest.mark.anyio
+async def test_a_waiting_rule_renews_its_value_only_afterwards() -> None:
+    tree = house(fail_safe=0, renew_within=6)
+    async with running(Blind(), tree), running(Rules(), tree):
+        await anyio.sleep(10)
+        await put(tree, "home.sunny", True)
+        await announce(tree, str(P(SRC).parent), "home.shutter")
+        await anyio.sleep(3)
+        assert len(tree.written(SRC)) == 1
+        await anyio.sleep(2.2)
+        assert len(tree.written(SRC)) == 2
