@@ -15,7 +15,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, suppress
-from typing import Any, Final, NamedTuple, Self, TypeVar
+from typing import Any, ClassVar, Final, NamedTuple, Self, TypeVar
 
 import anyio
 from anyio.from_thread import BlockingPortal
@@ -41,6 +41,9 @@ class _Running(NamedTuple):
 
 class ThreadBridge:
     """A bridge for calling a client from any thread."""
+
+    forks: ClassVar[int] = 0
+    """The number of forks that have led to this process. Unlike its ID, this takes no system call to read."""
 
     def __init__(self, portal: BlockingPortal, client: Client) -> None:
         self._running = _Running(portal, client)
@@ -161,6 +164,7 @@ def _close_all() -> None:
 
 
 def _after_fork() -> None:
+    ThreadBridge.forks += 1
     for host in list(_hosts):
         host.forked()
     _hosts.clear()

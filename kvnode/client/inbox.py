@@ -78,7 +78,11 @@ class Inbox(Generic[T]):
 
     def take_many(self) -> list[T]:
         """See :class:`Waiting`."""
-        return [self.take() for _ in range(self._left)]
+        if not self._left:
+            return []
+        items = [self._items.popleft() for _ in range(self._left - 1)]
+        self._left = 1
+        return [*items, self.take()]  # the last one pays for the message
 
     def clear(self) -> None:
         """See :class:`Waiting`."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import deque
 from typing import Final, Generic, TypeVar
 
@@ -22,7 +21,7 @@ class ReadAhead(Generic[T]):
         self._owner: Final = owner
         self._stream: Final = stream
         self._is_live: Final = not isinstance(stream, FiniteStream)
-        self._pid: Final = os.getpid()
+        self._forks: Final = ThreadBridge.forks
         self._fetched: Final[deque[T]] = deque()
         """Items that have left the stream, and precede all that it still has."""
 
@@ -30,7 +29,7 @@ class ReadAhead(Generic[T]):
         return self
 
     def __next__(self) -> T:
-        if self._is_live and (self._stream.is_closed or os.getpid() != self._pid):
+        if self._is_live and (self._stream.is_closed or ThreadBridge.forks != self._forks):
             self._fetched.clear()
         while True:
             try:
