@@ -68,11 +68,11 @@ class Hotel:
         self._folder: Final = folder
         self._rooms: Final = rooms
         self._random: Final = random.Random(seed)
-        self._environment: Final = host_environment(folder, HOST) | {"PYTHONPATH": f"{checkout}:{checkout}/agents"}
-        self._login = ""
+        self.environment: Final = host_environment(folder, HOST) | {"PYTHONPATH": f"{checkout}:{checkout}/agents"}
+        self.login = ""
         self._pid = 0
-        self._lamps: Final = dict.fromkeys(range(rooms), "bedside")
-        """The present name of the lamp that is renamed, by room."""
+        self._lamps: Final = dict.fromkeys(range(rooms), "lamp")
+        """The present name of the lamp that a rule sets, by room."""
 
     def _write_files(self) -> None:
         address = {name: f"127.0.0.1:{port}" for name, port in self.ports.items()}
@@ -90,7 +90,7 @@ class Hotel:
         log = self._folder / "log"
         command = [sys.executable, "-m", "kvnode", "up", "house"]
         with log.open("w") as out:
-            up = await anyio.open_process(command, env=self._environment, cwd=self._folder, stdout=out, stderr=out)
+            up = await anyio.open_process(command, env=self.environment, cwd=self._folder, stdout=out, stderr=out)
         self._pid = up.pid
         try:
             with anyio.fail_after(PATIENCE_S):
@@ -100,7 +100,7 @@ class Hotel:
             await self.line.hurry()
             await self.kv("user", "add", "eva", "--operator")
             token = json.loads(await self.kv("user", "token", "eva", "bench", "--format", "json"))["token"]
-            self._login = f"Bearer eva:{token}"
+            self.login = f"Bearer eva:{token}"
             yield
         finally:
             up.terminate()
@@ -110,7 +110,7 @@ class Hotel:
     async def kv(self, *words: str) -> bytes:
         """Run a command."""
         command = [sys.executable, "-m", "kvnode", *words, "--timeout", "60"]
-        done = await anyio.run_process(command, env=self._environment, cwd=self._folder / "house", check=False)
+        done = await anyio.run_process(command, env=self.environment, cwd=self._folder / "house", check=False)
         assert done.returncode == 0, done.stderr.decode()
         return done.stdout
 
@@ -118,7 +118,7 @@ class Hotel:
         """Make one request of the page."""
         url = f"http://127.0.0.1:{self.ports['web']}/api/v1/{route}"
         async with (
-            aiohttp.ClientSession(headers={"Authorization": self._login}) as session,
+            aiohttp.ClientSession(headers={"Authorization": self.login}) as session,
             session.request("GET" if body is None else "POST", url, json=body) as response,
         ):
             assert response.ok, await response.text()
@@ -157,8 +157,8 @@ class Hotel:
         assert b"1 changed" in await self.kv("apply", "--yes")
 
     async def rename(self) -> None:
-        """Rename one lamp."""
-        room = self._random.randrange(self._rooms)
+        """Rename one lamp that a rule sets. If there are several rooms, it is not in the first."""
+        room = self._rooms - 1 - self._random.randrange(max(self._rooms - 1, 1))
         old = self._lamps[room]
         self._lamps[room] = f"{old}x"
         await self.kv("rename", f"home.room{room}.{old}", f"home.room{room}.{old}x", "--yes")
@@ -175,10 +175,14 @@ class Hotel:
 
     async def uses(self) -> None:
         """Ask what uses one lamp."""
-        assert (await self.page(f"uses/home.room{self._random.randrange(self._rooms)}.lamp"))["rows"]
+        room = self._random.randrange(self._rooms)
+        assert (await self.page(f"uses/home.room{room}.{self._lamps[room]}"))["rows"]
 
     async def longest_wait_s(self) -> float:
-        """Rename a lamp while someone keeps entering and leaving a room. Return the longest wait for its light."""
+        """Rename a lamp while someone keeps entering and leaving the first room. Return the longest wait there.
+
+        In a house of one room, that is the wait for the renamed lamp itself.
+        """
         motion = address_number(POINTS["motion"].state_address(0))
         lamp = address_number(POINTS["lamp"].command_address(0))
         waits_s = []
