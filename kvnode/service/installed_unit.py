@@ -96,8 +96,8 @@ class InstalledUnit:
             words = words[:-2]
         match words:
             case ["up", *_]:
-                kept = [word for word in words if word not in ("--service", "--follow", "--install", "--system")]
-                return [*kept, "--install"]
+                kept = (word for word in words if word not in ("--follow", "--system"))
+                return ["--install" if word == "--service" else word for word in kept]
             case [program, "run" | "serve", *options] | [program, *options]:
                 return [program, "install", *options, *(["--user"] if self.places.user else [])]
         return []

@@ -138,5 +138,6 @@ def test_a_command_line_that_was_edited_by_hand_is_read_or_refused(install, root
     if program.endswith("wrapper"):
         assert "cannot read the options of kvagent-mqtt" in install("up . --install --dry-run", code=4)
     else:
-        assert options_of("broker") == {"listen": "[::]:1884", "cluster-users": True}
+        broker = next(unit for unit in Installation.of_this_host().units if unit.name == "kvagent-mqtt.service")
+        assert broker.options() == {"listen": "[::]:1884", "cluster-users": True}
         assert "[::]:1884" in install("up . --install --dry-run")
