@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import math
 import os
 import signal
+import threading
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
@@ -12,9 +14,9 @@ from importlib import import_module
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvhouse.host.lineup import NODE, SHARED, Description, Lineup
+from kvhouse.host.lineup import NODE, PAGE, SHARED, Description, Lineup
 from kvhouse.runtime.privileges import become_user_of
-from kvhouse.runtime.supervisor import Program, Supervisor, reporting
+from kvhouse.runtime.supervisor import Program, Supervisor, give_way, reporting
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.processes import Process
 from kvnode.cli.errors import CliError
@@ -44,6 +46,7 @@ def import_shared(kinds: Collection[str] = ()) -> None:
     from kvagents.framework.running import registry
     from kvnode.data.system.kind_files import kinds_to_preload
 
+    gc.disable()  # imports make hardly any garbage
     for name in _COMMON:
         with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
             import_module(name)
@@ -51,18 +54,35 @@ def import_shared(kinds: Collection[str] = ()) -> None:
         with suppress(registry.RegistryError):  # the steward reports that
             registry.load(kind, to_plan=True)
     installed_version()  # cached now, because the programs run what was installed at this moment
+    gc.freeze()
+    gc.enable()
 
 
 def _run_alone(program: Description) -> int:
     from kvhouse.programs import launching
 
+    gc.disable()  # until its loop starts
     if program.log_format:
         os.environ[FORMAT_VARIABLE] = program.log_format
+    if program.kind == PAGE:
+        importing = threading.Thread(target=_import_page)
+        importing.start()
+        importing.join()
     return launching.run(program)
+
+
+def _import_page() -> None:
+    """Linux keeps a priority for each thread, so the page itself runs at the usual one."""
+    give_way()
+    with suppress(ImportError):  # its start reports that
+        from kvagents.web.command import import_server
+
+        import_server()
 
 
 def _run_shared(file: FilePath) -> None:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until its loop takes it; the file is read after that
+    gc.disable()  # until its loop starts
     from kvhouse.runtime import shared
 
     shared.main(file)

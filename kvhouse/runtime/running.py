@@ -16,6 +16,7 @@ from kvhouse.host.lineup import NODE, WATCHER, Lineup, Request, read_lineup
 from kvhouse.planning.options import listens, taken_port
 from kvhouse.runtime import accounts, units
 from kvhouse.runtime.steward import PATIENCE_S, Start, Steward
+from kvhouse.runtime.supervisor import give_way
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.processes import Process
 from kvnode.cli.connecting.address import is_served
@@ -33,6 +34,8 @@ def take_round(request: Request, before: Lineup | None, start: Start) -> None:
     def start_programs(wanted: Lineup) -> Mapping[str, int | None]:
         _prepare(request, steward.layout, wanted)
         pids.update(start(wanted))
+        if request.install and before is None and WATCHER in wanted.programs:  # the rest of a boot can wait
+            give_way()
         return pids
 
     if before is None:

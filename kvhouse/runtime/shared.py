@@ -11,9 +11,10 @@ import itertools
 import logging
 import os
 import signal
+import sys
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Final
@@ -24,6 +25,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import CannotServe
 from kvagents.framework.running.process import run_loop
+from kvagents.framework.running.registry import RegistryError
 from kvagents.framework.running.server import Launch
 from kvhouse.host.lineup import NODE, Description, Lineup, decoded
 from kvhouse.programs.launching import BadOption, launch_of, node_settings
@@ -31,6 +33,7 @@ from kvhouse.runtime.shared_log import SharedLog
 from kvhouse.runtime.supervisor import UPGRADE, next_pause_s
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.processes import Process, ending
+from kvnode.building.service import run_node
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
 from kvnode.data.system.descriptors import have_descriptors
 from kvnode.data.system.logs import set_up_logging
@@ -110,8 +113,6 @@ class Guests:
 @asynccontextmanager
 async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
     """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
-    from kvnode.building.service import run_node
-
     has_served = False
     is_wanted = True
     stop = anyio.Event()
@@ -143,6 +144,19 @@ async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
         watching.cancel_scope.cancel()
 
 
+@contextmanager
+def _importing() -> Iterator[None]:
+    """Spare the collector the modules that the block imports. Without any, nothing is frozen, or garbage would stay."""
+    modules = len(sys.modules)
+    gc.disable()
+    try:
+        yield
+    finally:
+        if len(sys.modules) > modules:
+            gc.freeze()
+        gc.enable()
+
+
 async def _serve(config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
     running: dict[str, Description] = {}
     states: dict[str, Process] = {}
@@ -158,14 +172,14 @@ async def _serve(config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
             await guests.stop(gone)
             for name in gone:
                 del running[name]
-        for name in wanted.keys() - running.keys() - {NODE}:
-            try:
-                guests.start(name, launch_of(wanted[name]), wanted[name].service)
-                running[name] = wanted[name]
-            except BadOption as error:
-                complain(f"{name} cannot start: {error}")
-                tell(name, Process(failure=ending(Exit.USAGE, str(error))))
-        gc.freeze()  # what the start has made lives on, so the collector can skip it
+        with _importing():
+            for name in wanted.keys() - running.keys() - {NODE}:
+                try:
+                    guests.start(name, launch_of(wanted[name]), wanted[name].service)
+                    running[name] = wanted[name]
+                except (BadOption, RegistryError, CliError) as error:
+                    complain(f"{name} cannot start: {error}")
+                    tell(name, Process(failure=ending(Exit.USAGE, str(error))))
 
     async def stop(stage: Stage) -> None:
         await guests.stop([name for name, program in running.items() if program.stage is stage])

@@ -44,6 +44,8 @@ POLL_S: Final = 0.05
 LOOK_S: Final = 2.0
 AFTER_BEAT_S: Final = 0.005
 """The supervisor looks this long after its programs have sent their keep-alives."""
+GIVING_WAY: Final = 10
+"""This niceness gets about a tenth of the usual share of a busy processor."""
 MAX_REASON_CHARS: Final = 300
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 UPGRADE: Final = "X_UPGRADE=1"
@@ -143,6 +145,11 @@ def reporting(work: Callable[[], int | None]) -> int:
         complain(text)
         ServiceManager().tell(_FAILED + text)
         return code
+
+
+def give_way() -> None:
+    """Let the calling thread yield to the other programs from now on, so that the first lamp does not wait for it."""
+    os.nice(GIVING_WAY)
 
 
 def kv(words: Sequence[str]) -> Callable[[], int]:
@@ -337,7 +344,7 @@ class Supervisor:
 
 
 def _detach(program: Program) -> None:
-    """Leave a child with its own session, user and log, and without the descriptors that the parent has for others."""
+    """Leave a child with its own process group, user and log, and without the descriptors of the others."""
     kept = list(program.descriptors)
     if program.watch is not None and program.watchdog_s is not None:
         kept.append(program.watch.writer)
@@ -346,7 +353,10 @@ def _detach(program: Program) -> None:
         os.environ["WATCHDOG_PID"] = str(os.getpid())
     for below, above in pairwise([2, *sorted(kept), os.sysconf("SC_OPEN_MAX")]):
         os.closerange(below + 1, above)
-    os.setsid()
+    if os.getsid(0) == os.getppid():  # a service: Linux compares priorities only within a session
+        os.setpgid(0, 0)
+    else:
+        os.setsid()
     with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
         os.dup2(nothing.fileno(), 0)
         if not program.prints:
@@ -364,7 +374,7 @@ def _signal(program: Program, number: int) -> None:
         os.kill(program.pid, number)
         os.kill(program.pid, signal.SIGCONT)
         if program.runs_once:
-            with suppress(OSError):  # it has no session yet
+            with suppress(OSError):  # it has no group yet
                 os.killpg(program.pid, number)
 
 

@@ -60,6 +60,7 @@ def test_each_process_has_only_its_own_user_socket_and_folder(new_host: Callable
     }
     (tmp_path / "house/more.yaml").write_text(json.dumps(more))
     attic = new_host("attic")
+    attic("mount --make-rshared /")  # as on a real machine, so that services see later mounts
     attic("groupadd --system gpio; install -d -m 777 /srv/open; install -d -m 755 /home/eva")
     attic("cp -r /mnt/house /home/eva; chmod -R a+rX /home/eva")
     attic(f"echo {shlex.quote(f'#!{PYTHON}{PROBE}')} | install -D -m 755 /dev/stdin {programs}/probe")

@@ -30,6 +30,8 @@ is 5 ms, and a command takes dozens of calls."""
 def run_loop(main: Callable[[], Awaitable[None]]) -> None:
     """Run `main` on a new event loop, using uvloop if it is installed."""
     sys.setswitchinterval(_SWITCH_S)
+    gc.freeze()  # the modules stay
+    gc.enable()
     anyio.run(main, backend_options={"use_uvloop": importlib.util.find_spec("uvloop") is not None})
 
 
