@@ -81,7 +81,10 @@ def _installed(names: Sequence[str], baselines: Sequence[str]) -> dict[str, Call
     python = install_working_tree()
     systems = {name: partial(OURS[name], python=python) if name in OURS else OTHERS[name] for name in names}
     for place, commit in enumerate(baselines):
-        systems[commit] = partial(Kv, python=install_commit(commit, f"kvnode-baseline-{place}"))
+        former = install_commit(commit, f"kvnode-baseline-{place}")
+        systems[commit] = partial(Kv, python=former)
+        if "installed" in names:
+            systems[f"installed@{commit}"] = partial(Installed, python=former)
     return systems
 
 

@@ -6,6 +6,7 @@ import os
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -64,7 +65,8 @@ def memory_by_process(pids: Iterable[int]) -> dict[str, float]:
     """Return the parts of :func:`memory_mb`, by the name of the process."""
     megabytes: dict[str, float] = defaultdict(float)
     for pid in family(pids):
-        megabytes[_name(pid)] += _field(pid, "smaps_rollup", "Pss") * 1024 / 1e6
+        with suppress(ProcessLookupError):  # a short-lived one has just ended
+            megabytes[_name(pid)] += _field(pid, "smaps_rollup", "Pss") * 1024 / 1e6
     return dict(megabytes)
 
 
