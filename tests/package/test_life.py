@@ -9,6 +9,7 @@ import fcntl
 import os
 import re
 import select
+import shlex
 import shutil
 import subprocess
 import sys
@@ -21,6 +22,7 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError, run
+from kvnode.service.local_servers import DOCKER
 from tests.docs.test_files import PAGES, blocks
 from tests.package import hosts, podman, test_machines
 from tests.package.docker_machines import Machine, Switch, template_disk
@@ -190,9 +192,22 @@ def test_a_machine_with_containers(tmp_path: Path) -> None:
         machine.new_disk(template)
         machine.boot()
         form = Containers(machine, switch.enter)
-        Life(form, stack, tmp_path).live()
+        life = Life(form, stack, tmp_path)
+        life.live()
         check_the_service_admin(form)
         run_the_pages(form)
+        check_the_last_call(life)
+
+
+def check_the_last_call(life: Life) -> None:
+    """The stop guard's command switches all off, and Docker starts no agent again."""
+    started = "docker compose ps --quiet | xargs docker inspect --format '{{.State.StartedAt}}'"
+    life.switch_all_on()
+    before = life.form.sh(started)
+    life.form.sh(shlex.join([*DOCKER.python, "-m", "kvnode.service.stop_order"]))
+    life.expect_all_off()
+    assert life.faults == []
+    assert life.form.sh(started) == before
 
 
 def check_the_service_admin(form: Containers) -> None:
