@@ -38,7 +38,8 @@ def install(request: Request, *, start: bool, dry_run: bool) -> int:
         takeover.prepare(texts, start=start)
         request = replace(request, host=takeover.layout.name)
     steward = Steward(request)
-    layout, planned = steward.layout, steward.planned()
+    layout = steward.layout
+    planned = steward.planned()
     refuse_second_cluster(request, layout, planned)
     text = units.text_of(request, layout)
     replaced = units.replaced_units(layout, planned)

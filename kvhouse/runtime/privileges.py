@@ -26,11 +26,14 @@ from typing import Final
 from kvhouse.host.lineup import ADDRESS, Description
 from kvnode.service.unit import HOST_VIEW
 
-_CHOWN, _DAC_OVERRIDE, _FOWNER, _NET_ADMIN, _NET_RAW = 0, 1, 3, 12, 13
-"""The numbers of capabilities(7)."""
+_FOR_FILES: Final = (0, 1, 3)
+"""CAP_CHOWN, CAP_DAC_OVERRIDE and CAP_FOWNER; see capabilities(7)."""
+_FOR_ADDRESSES: Final = (12, 13)
+"""CAP_NET_ADMIN and CAP_NET_RAW."""
 _ALL_CAPABILITIES: Final = range(64)
 _CAPSET_VERSION: Final = 0x20080522
-_AMBIENT_IS_SET, _AMBIENT_RAISE = 1, 2
+_AMBIENT_IS_SET: Final = 1
+_AMBIENT_RAISE: Final = 2
 
 
 class Prctl(IntEnum):
@@ -58,7 +61,7 @@ def become_user_of(program: Description) -> None:
     user = pwd.getpwnam(program.account.user)
     of_devices = {grp.getgrnam(name).gr_gid for name in program.account.groups}
     granted = [number for number in _ALL_CAPABILITIES if Prctl.CAP_AMBIENT(_AMBIENT_IS_SET, number) == 1]
-    needed = (_NET_ADMIN, _NET_RAW) if program.kind == ADDRESS else ()
+    needed = _FOR_ADDRESSES if program.kind == ADDRESS else ()
     os.setgroups(sorted(of_devices | set(os.getgroups()) - {0}))
     os.setresgid(user.pw_gid, user.pw_gid, user.pw_gid)
     Prctl.SET_KEEPCAPS(1)
@@ -76,7 +79,7 @@ def become_keeper_of_files() -> None:
     """Continue with the machine's files in view, but without the power to change user. Raises OSError."""
     os.chroot(HOST_VIEW)
     os.chdir("/")
-    _keep_only({_CHOWN, _DAC_OVERRIDE, _FOWNER})
+    _keep_only(_FOR_FILES)
 
 
 def _keep_only(capabilities: Collection[int]) -> None:

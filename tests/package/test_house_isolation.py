@@ -119,3 +119,14 @@ def test_a_taken_port_keeps_only_its_server_from_starting(new_host: Callable[[st
     check_rule(attic, attic)
     eventually(attic, "kv errors | grep host.attic.broker; systemctl stop other")
     eventually(attic, "kv doctor")
+
+
+def test_a_drop_in_of_the_house_reaches_its_programs(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {web: {listen: '127.0.0.1:80'}}}\n")
+    attic = new_host("attic")
+    lines = "[Service]", "SupplementaryGroups=audio", "AmbientCapabilities=CAP_NET_BIND_SERVICE"
+    text = shlex.quote("\n".join([*lines, "CapabilityBoundingSet=CAP_NET_BIND_SERVICE"]))
+    attic(f"echo {text} | install -D -m 644 /dev/stdin /etc/systemd/system/kvhouse-attic.service.d/own.conf")
+    assert "http://127.0.0.1:80/" in attic("kv up /mnt/house --install")
+    page = status_of(attic, attic.processes()["web"])
+    assert (page["Groups"], int(page["CapPrm"], 16)) == (attic("getent group audio").split(":")[2], 1 << 10)
