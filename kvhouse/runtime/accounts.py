@@ -5,8 +5,10 @@ The users have the names that systemd gives to separate services. Like other sys
 
 from __future__ import annotations
 
+import grp
 import hashlib
 import os
+import pwd
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -25,8 +27,6 @@ _USER_NAME: Final = re.compile(r"[a-zA-Z0-9_-]{1,31}")
 
 def account_of(program: Description) -> Account | None:
     """Return the account of a process. A guest of the node's process has none."""
-    import grp  # Windows lacks it, and kv doctor imports this module
-
     if program.is_shared and program.kind != NODE:
         return None
     wanted = {DEVICES[key].group for key in _device_classes(program)}
@@ -50,8 +50,6 @@ def _device_classes(program: Description) -> list[str]:
 
 def provide(layout: Layout, lineup: Lineup) -> None:
     """Create the users that are missing, and hand over their folders. Raises ServiceError or OSError."""
-    import pwd
-
     programs = [program for program in lineup.programs.values() if program.kind != WATCHER]
     users = {program.service: program.account.user if program.account else NODE_USER for program in programs}
     if missing := sorted(filter(_is_missing, set(users.values()))):
@@ -72,8 +70,6 @@ def provide(layout: Layout, lineup: Lineup) -> None:
 
 
 def _is_missing(user: str) -> bool:
-    import pwd
-
     try:
         pwd.getpwnam(user)
     except KeyError:

@@ -39,3 +39,7 @@ def test_services_use_the_keys_that_root_puts_into_mapped_folders(debian: Debian
         eventually(sh, f"grep idmapped /proc/{pid}/mountinfo")
     eventually(sh, f"kv get @.status.agent.rules.house --format json | grep -w {pid}")
     assert sh("kv get home.temp") == "21.5"
+
+    sh("umask 077; cd /root; kv init house; kv up house --install")  # the house takes the mapped folders over
+    assert sh("kv get home.temp; cd /etc/systemd/system; ls kv*.service").split() == ["21.5", "kvhouse-attic.service"]
+    eventually(sh, "kv doctor")
