@@ -112,9 +112,11 @@ def quarters_of(
 ) -> list[Quarter]:
     """Compute the quarter hours from `start` to `end`. The track needs the same context as for :func:`summarized`."""
     count = (end - start) // QUARTER
-    if now <= start:
+    until = min(end, now)
+    if until <= start or not track.times or track.times[0] > until:
         return [Quarter()] * count
-    edges = [*range(start, min(end, now), QUARTER), min(end, now)]
+    empty = max((track.times[0] - start) // QUARTER - 1, 0)  # most of the first page of a new series
+    edges = [*range(start + empty * QUARTER, until, QUARTER), until]
     if record in (COUNTER, AMOUNT):
         spans = summarized(track, edges, wraps, restarts, amounts=record == AMOUNT)
         quarters = [Quarter(span.gain, 0.0, _seconds(span.covered)) for span in spans]
@@ -128,7 +130,7 @@ def quarters_of(
         quarters = [
             Quarter(_integral(span), back, _seconds(span.covered)) for span, back in zip(forward, backward, strict=True)
         ]
-    return quarters + [Quarter()] * (count - len(quarters))
+    return [Quarter()] * empty + quarters + [Quarter()] * (count - empty - len(quarters))
 
 
 def flows_of(
