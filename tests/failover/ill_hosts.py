@@ -116,7 +116,7 @@ def programs(tour: Tour, runs: int) -> None:
     for _ in range(2):
         hang(lead, "knx/house")
         until(tour.checks["KNX"], "KNX")
-    until(lambda: leads(standby), "a takeover from the host whose driver keeps hanging", 15)
+    until(lambda: "@.claims.knx.house" in standby.log, "a takeover from the host whose driver keeps hanging", 15)
     until(tour.checks["KNX"], "KNX")
     say("passed a driver that hangs twice")
     lead, _ = at_rest(tour)
