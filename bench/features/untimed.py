@@ -14,8 +14,8 @@ UNTIMED: Final = {
         agent run; agent simulate; bench; demo; errors watch; event watch; job run; lock; mqtt serve; node run; up
     """,
     "It sets up or restores a machine.": """
-        agent install; agent new; agent uninstall; cluster; hass setup; init; mqtt import; mqtt install; mqtt uninstall;
-        node; plugins; restore; series backup; store restore; web
+        agent install; agent new; agent restart; agent uninstall; cluster; hass setup; init; mqtt import; mqtt install;
+        mqtt uninstall; node; plugins; restore; series backup; store restore; web
     """,
     "It needs a second node, or the traces of a fault. bench and bench.growth time replication.": """
         agent take; conflicts resolve; conflicts show; diff; errors ack; errors show; gc; partitions; quarantine; verify

@@ -22,7 +22,8 @@ from tests.support.zigbee2mqtt import NEEDS
 __all__ = ["real_house"]
 pytestmark = pytest.mark.integration
 
-STORIES = ("morning", "leaving", "leak", "evening", "by_name", "stopped_gateway", "hung_program")
+STORIES = ("morning", "leaving", "leak", "evening", "by_name", "hung_program", "stopped_gateway")
+"""Zigbee2MQTT ends if its broker hangs five seconds after its start, so the hang comes before its restart."""
 ON_TWO_HOSTS = ("obstacle", "held_garage", "power_cut", "blackout")
 IN_THE_FAMILYS_HOUSE = [
     NEEDS,

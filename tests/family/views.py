@@ -13,7 +13,7 @@ from typing import Any
 
 from aiohomekit.exceptions import HomeKitException
 
-from kvnode.client import KvError, sync
+from kvnode.client import KvError, Unavailable, sync
 from tests.agents.homekit.phone import NO_RESPONSE, pair_patiently, phone
 from tests.agents.homekit.test_failover import browse, discovered
 from tests.failover.lan import ADDRESS, Host, until
@@ -40,8 +40,11 @@ class Tree:
         self._host = host
 
     def look(self, truths: list[Truth]) -> list[Any]:
-        with sync.connect(self._host.node) as client:
-            return [self._shown(client, truth) for truth in truths]
+        try:
+            with sync.connect(self._host.node) as client:
+                return [self._shown(client, truth) for truth in truths]
+        except Unavailable:  # the node is starting again
+            return [ABSENT] * len(truths)
 
     def _shown(self, client: Any, truth: Truth) -> Any:
         try:

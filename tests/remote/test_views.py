@@ -92,7 +92,7 @@ def test_the_file_of_a_plug_in_is_read_without_an_import(plug_in: FilePath) -> N
     view = expand_view("cabin", ["agent.boiler.own"])
     assert holds(view, "@.boilers.own.flame")
     assert not holds(view, "tariffs.gas")
-    assert kinds_to_preload({"boiler", "gpio"}) == ["boiler"]
+    assert kinds_to_preload({"boiler", "gpio", "knx"}) == ["knx"]
     assert "boiler_agent" not in sys.modules
 
 

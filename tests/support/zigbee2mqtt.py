@@ -158,6 +158,7 @@ class Zigbee2Mqtt(AbstractContextManager["Zigbee2Mqtt"]):
 
     def call(self, *request: Any) -> Any:
         """Make a request of the radio."""
+        assert self._process.poll() is None, f"Zigbee2MQTT has ended:\n{self.log}"
         print(json.dumps(request), file=self._process.stdin, flush=True)
         return self._reply()
 

@@ -45,7 +45,7 @@ def preload() -> None:
         COMMANDS[name].load()
     for name in _IMPORTED_ON_DEMAND:
         import_module(name)
-    entry_points.installed(entry_points.COMMANDS)
+    entry_points.on_module_path(entry_points.COMMANDS)
     throwaway = PrivateKey.parse(PrivateKey.generate().pem())
     dialler(throwaway)  # OpenSSL sets itself up at its first use
     tempfile.tempdir = None  # that has chosen a folder, but each caller has its own TMPDIR

@@ -34,14 +34,19 @@ def installed(group: str) -> list[EntryPoint]:
     """List the entry points of a group, sorted by name. None of their modules is imported."""
     if is_in_container(os.environ):
         _use_copied_packages()
-    folders = tuple((folder, os.stat(folder).st_mtime_ns) for folder in sys.path if os.path.exists(folder))
-    entries = list(_read(group, folders))
+    entries = on_module_path(group)
     if group == AGENTS and (files := agent_files()):
         from kvnode.data.system.agent_files import FileEntry
 
         taken = {entry.name for entry in entries}
         entries += [FileEntry(file, group) for file in files if file.stem not in taken]
     return sorted(entries, key=lambda entry: entry.name)
+
+
+def on_module_path(group: str) -> list[EntryPoint]:
+    """List the entry points of the packages in ``sys.path``. No variable and no folder of the user's is read."""
+    folders = tuple((folder, os.stat(folder).st_mtime_ns) for folder in sys.path if os.path.exists(folder))
+    return list(_read(group, folders))
 
 
 def agent_entry(kind: str) -> EntryPoint | None:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from kvnode.data.system.entry_points import AGENTS, complaint, installed, is_bundled
+from kvnode.data.system.entry_points import AGENTS, agent_entry, complaint, installed, is_bundled
 from kvnode.data.text.encodings import decode_text
 
 if TYPE_CHECKING:
@@ -40,6 +40,8 @@ class KindFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Subtrees that a view gets whole, unless it names a part of them."""
     preload: bool = False
     """True if its import starts no thread and opens nothing, so that a host's programs can share a built-in kind."""
+    own_process: bool = False
+    """True if it never runs in the node's process of a house, even where it drives no bus."""
     servers: tuple[str, ...] = ()
     """The systemd units through which it may reach its devices. It stops before them, so ``fail_safe`` arrives."""
 
@@ -48,6 +50,12 @@ def kinds_to_preload(names: set[str]) -> list[str]:
     """Return those of these kinds that may be imported before a fork. A plug-in may be replaced meanwhile."""
     built_in = (entry for entry in installed(AGENTS) if entry.name in names and is_bundled(entry))
     return [entry.name for entry in built_in if read_kind_file(entry).preload]
+
+
+def may_share_process(kind: str) -> bool:
+    """Return True if a kind may run in the node's process of a house. No plug-in may."""
+    entry = agent_entry(kind)
+    return entry is not None and is_bundled(entry) and not read_kind_file(entry).own_process
 
 
 def servers_of(*kinds: str) -> list[str]:

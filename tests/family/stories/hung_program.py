@@ -1,4 +1,4 @@
-"""The rules hang. They are restarted, an error says so, and the stairs are lit again."""
+"""The process of the node and the rules hangs. It is restarted, an error says so, and the stairs are lit again."""
 
 from __future__ import annotations
 
