@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
+from contextlib import ExitStack
 from functools import partial
-from typing import Any, Final
+from itertools import takewhile
+from typing import Any, Final, NamedTuple
 
 import anyio
 import msgspec
@@ -38,10 +40,20 @@ PAGE: Final = 50
 """The number of days compared in one step."""
 PART: Final = 10_000
 """Maximum number of points per event."""
+PACKED_BYTES: Final = 64_000
+"""Small days share an event of up to this size, because a question costs more than such a day."""
 TIMEOUT_S: Final = 30.0
 LONGEST_PAUSE_S: Final = 3_600.0
 
 Call = Callable[[str, Mapping[str, Any]], Awaitable[list[Any]]]
+
+
+class _Period(NamedTuple):
+    """A day of a series, or its first part."""
+
+    path: Path
+    start: int
+    end: int
 
 
 class Peers:
@@ -72,22 +84,22 @@ class Peers:
             yield await self._file.use(partial(_checksums, days=days[at : at + PAGE], until=question["until"]))
 
     async def day(self, question: Question) -> AsyncIterator[Any]:
-        """Yield one day of one path: its metadata and frozen hours, then its points."""
-        path, start, end = question["path"], question["start"], question["end"]
-        if not await question.permitted([path]):
-            raise Failed("denied", f"you may not read {path}")
+        """Yield one day of one path: its metadata and frozen hours, then its points.
 
-        def read(store: Store) -> tuple[dict[str, Any], Track]:
-            series = store.series[path]
-            hours = store.hourly.frozen(series.id, start, end)
-            head = {"about": msgspec.json.encode(series.about), "hours": wire.from_spans(hours), "floor": series.floor}
-            head["quarters"] = msgspec.msgpack.encode(metering.quarters_in(store, series, hours))
-            return head, with_held(store.read(path, start, end), start, end)
-
-        head, (times, values) = await self._file.use(read)
+        If it is small, a last part brings as many of the days in ``more`` as fit.
+        """
+        first = _Period(question["path"], question["start"], question["end"])
+        more = [_Period(*period) for period in question.get("more", ())[:PAGE]]
+        visible = set(await question.permitted([period.path for period in (first, *more)]))
+        if first.path not in visible:
+            raise Failed("denied", f"you may not read {first.path}")
+        head, (times, values) = await self._file.use(partial(_read, period=first))
         yield head
         for at in range(0, len(times), PART):
             yield encode(Track(times[at : at + PART], values[at : at + PART]))
+        if more and len(times) < PART:
+            allowed = list(takewhile(lambda period: period.path in visible, more))
+            yield await self._file.use(partial(_small_days, periods=allowed))
 
     async def run(self, kv: Client, own: str, recorder: Recorder, pause_s: float) -> None:
         """Pull from the other instances: when one appears, after a sign of a cut, and once an hour."""
@@ -128,9 +140,14 @@ class Peers:
             place, *pages = await call("journal", {"after": place["after"], "until": until})
             for page in pages:
                 ours = await use(partial(_checksums, days=[row[:2] for row in page], until=until))
-                for path, start, _ in (row for row, own in zip(page, ours, strict=True) if row[2] != own[2]):
-                    period = {"path": path, "start": start, "end": min(start + DAY, until)}
-                    changed += await use(partial(_merge, **period, parts=await call("day", period), applied=theirs))
+                differing = (row for row, own in zip(page, ours, strict=True) if row[2] != own[2])
+                wanted = [_Period(path, start, min(start + DAY, until)) for path, start, _ in differing]
+                while wanted:
+                    parts = await call("day", {**wanted[0]._asdict(), "more": list(map(list, wanted[1:]))})
+                    others = parts.pop() if isinstance(parts[-1], list) else []
+                    days = list(zip(wanted, [parts, *others], strict=False))
+                    changed += await use(partial(_merge, days=days, applied=theirs))
+                    del wanted[: len(days)]
             await use(partial(Store.set_meta, name=cursor, value=place["after"]))
         return changed
 
@@ -160,31 +177,61 @@ def _checksums(store: Store, days: Sequence[tuple[Path, int]], until: int) -> li
     return found
 
 
-def _merge(store: Store, path: Path, start: int, end: int, parts: Sequence[Any], applied: Container[str]) -> bool:
-    """Merge a day from a peer. `applied` holds the deletions that the peer has already applied."""
-    head, *blocks = parts
-    about = msgspec.json.decode(head["about"], type=About)
-    if path not in store.series:
-        store.name([(path, about)])
+def _read(store: Store, period: _Period) -> tuple[dict[str, Any], Track]:
+    path, start, end = period
     series = store.series[path]
-    if about.unit and series.about.unit not in (None, about.unit):
-        return False  # one of the two has yet to convert, which puts the day into its journal again
-    theirs, hours = chained(map(decode, blocks)), wire.to_spans(head["hours"])
-    for deletion in edits.deletions(store):
-        if deletion.id not in applied and deletion.path == str(path):
-            theirs, hours = deletion.applied(theirs), [hour for hour in hours if not deletion.hits_hour(hour)]
-    start = max(start, series.floor)
-    ours = store.read(path, start, end)
-    # What is left of expired points says nothing about gaps.
-    both = between(union(ours, theirs) if end > head["floor"] else merged([theirs, ours]), start, end)
-    differs = digest(both) != digest(between(ours, start, end))
-    if not differs and not hours:
-        return False
-    quarters = msgspec.msgpack.decode(head["quarters"], type=dict[int, list[Quarter]]) if "quarters" in head else {}
-    store.compress()
-    with store.transaction():
-        added = edits.add_hours(store, series, hours, quarters)
-        if differs:
-            store.rewrite(series, start, end, both)
-            edits.refresh(store, series)
-    return differs or added > 0
+    hours = store.hourly.frozen(series.id, start, end)
+    head = {"about": msgspec.json.encode(series.about), "hours": wire.from_spans(hours), "floor": series.floor}
+    head["quarters"] = msgspec.msgpack.encode(metering.quarters_in(store, series, hours))
+    return head, with_held(store.read(path, start, end), start, end)
+
+
+def _small_days(store: Store, periods: Sequence[_Period]) -> list[list[Any]]:
+    """Return the parts of as many of the first days as fit into one event."""
+    days, size = [], 0
+    for period in periods:
+        head, track = _read(store, period)
+        if len(track.times) > PART:
+            break
+        parts = [head, encode(track)] if track.times else [head]
+        size += len(msgspec.msgpack.encode(parts))
+        if size > PACKED_BYTES:
+            break
+        days.append(parts)
+    return days
+
+
+def _merge(store: Store, days: Sequence[tuple[_Period, Sequence[Any]]], applied: Container[str]) -> int:
+    """Merge days from a peer in one transaction, and count those that change. It has `applied` these deletions."""
+    abouts = {period.path: msgspec.json.decode(parts[0]["about"], type=About) for period, parts in days}
+    store.name([(path, about) for path, about in abouts.items() if path not in store.series])
+    pending = [deletion for deletion in edits.deletions(store) if deletion.id not in applied]
+    changed = 0
+    with ExitStack() as writing:
+        for period, (head, *blocks) in days:
+            series, unit = store.series[period.path], abouts[period.path].unit
+            if unit and series.about.unit not in (None, unit):
+                continue  # one of the two has yet to convert, which puts the day into its journal again
+            theirs, hours = chained(map(decode, blocks)), wire.to_spans(head["hours"])
+            for deletion in (one for one in pending if one.path == str(period.path)):
+                theirs, hours = deletion.applied(theirs), [hour for hour in hours if not deletion.hits_hour(hour)]
+            start, end = max(period.start, series.floor), period.end
+            ours = store.read(period.path, start, end)
+            # What is left of expired points says nothing about gaps.
+            both = between(union(ours, theirs) if end > head["floor"] else merged([theirs, ours]), start, end)
+            differs = digest(both) != digest(between(ours, start, end))
+            if not differs and not hours:
+                continue
+            if not store.db.in_transaction:
+                store.compress()
+                writing.enter_context(store.transaction())
+            added = edits.add_hours(store, series, hours, _quarters(head))
+            if differs:
+                store.rewrite(series, start, end, both)
+                edits.refresh(store, series)
+            changed += differs or added > 0
+    return changed
+
+
+def _quarters(head: Mapping[str, Any]) -> metering.ByHour:
+    return msgspec.msgpack.decode(head["quarters"], type=dict[int, list[Quarter]]) if "quarters" in head else {}
