@@ -83,7 +83,6 @@ def _start(request: Request, layout: Layout, takeover: Takeover | None, replaced
         service.run([layout.places.systemctl("start" if _runs_as_written(layout) else "restart", name)])
     except ServiceError:
         raise CliError(f"the house {_status_of(layout) or 'cannot start'}; see {logs}") from None
-    sys.stdout.writelines(f"removed {file}\n" for file in replaced)
     if takeover is not None:
         asyncio.run(takeover.apply())
     steward = Steward(request)
@@ -95,6 +94,7 @@ def _start(request: Request, layout: Layout, takeover: Takeover | None, replaced
         return {}
 
     programs = steward.settle(follow)
+    sys.stdout.writelines(f"removed {file}\n" for file in replaced if not file.exists())
     programs = read_lineup(lineup_file(layout.socket)) or programs  # the service chooses its own free ports
     running.wait_for_servers(programs, {}, logs)
     if takeover is not None:

@@ -41,7 +41,7 @@ def take_round(request: Request, before: Lineup | None, start: Start) -> None:
     if before is None:
         servers = steward.lineup(())
         if request.install:  # a port that is taken keeps only its own server from starting
-            units.remove_replaced(steward.layout, steward.servers_and_agents())
+            units.remove_replaced(steward.layout, servers)
         else:
             if not request.simulate:
                 refuse_second_cluster(request, steward.layout, servers)

@@ -5,7 +5,7 @@ Their data stays where it is. The steps are:
 1. Nothing changes until the house has been checked against the node's tree.
 2. The house's files get the node's name and the services' options.
 3. An open cluster is secured, but still admits the old services, which have no keys.
-4. The house's service starts, and replaces the others.
+4. The house's service starts, and replaces the others. An agent keeps its own service until the house runs it.
 5. The house is applied.
 6. A cluster that was open is locked.
 
