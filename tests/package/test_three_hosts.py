@@ -70,7 +70,7 @@ class Host:
         for unit in ("console-getty", "getty@", "e2scrub_reap"):
             (folder / f"etc/systemd/system/{unit}.service").symlink_to("/dev/null")
         (folder / "opt/bin/kv").symlink_to(Path(sys.executable).with_name("kv"))
-        options = [f"--volume={path}:{path}:ro" for path in ("/usr", "/etc/alternatives", ROOT)]
+        options = [f"--volume={path}:{path}:ro" for path in {"/usr", "/etc/alternatives", ROOT, sys.base_prefix}]
         if port is not None:
             os.chown(port, 0, 20)
             port.chmod(0o660)
