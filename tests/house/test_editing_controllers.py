@@ -66,7 +66,7 @@ def test_edits_move_nothing_or_say_what_they_do(real_house: RealHouse) -> None:
 
             house.write(text.replace(LOOP, "").replace("house.car", "house.van"))
             plan = house.kv("plan", code=1)
-            assert "home.valve stays at 40" in plan
+            assert "home.valve stays" not in plan
             assert "forget the energy that it has charged" in plan
 
             house.write(text.replace("0.32", "0.35"))
@@ -79,3 +79,7 @@ def test_edits_move_nothing_or_say_what_they_do(real_house: RealHouse) -> None:
             wait_for(lambda: changes(goal) == [(21,), (12,), (21,)], "the former goal")
             wait_for(lambda: changes(main) == [1, 0, 1], "the end of the hold")
             assert changes(washer) == washing
+
+            house.write((house.folder / "house.yaml").read_text().replace(LOOP, ""))
+            house.kv("apply", "--yes")
+            wait_for(lambda: changes(valve) == [(40,), (0,)], "the valve at rest")
