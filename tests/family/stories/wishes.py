@@ -151,17 +151,27 @@ def _rain_and_door(home: Family) -> None:
     _wait_for_agents(home)
     home.check({"Office climate": 21, "Office blind": 100})
 
+    _report_temperatures(home)
     _pass_time(home, "06:00", day=1)
     until(lambda: "skipped" in home.kv("rules", "trace", "water"), "the decision not to water")
     home.check({"Living room radiator": 21})
     assert _count(home, DOOR_MESSAGE) == 0
 
+    _report_temperatures(home)
     home.signal_agent("rules", signal.SIGKILL)
     clock.skip(_seconds_until("06:00", day=2))
     _wait_for_agents(home)
     home.check({"Garden valve": True})
     until(lambda: _count(home, DOOR_MESSAGE) == 1, "the message about the door")
     assert _count(home, PUMP_MESSAGE) == 1
+
+
+def _report_temperatures(home: Family) -> None:
+    """A thermometer that is silent for 25 hours is no longer trusted."""
+    cooler = {truth.name: truth.value - 1 for truth in home.zigbee.truths() if truth.sort == "temperature"}
+    for name, degrees in cooler.items():
+        home.zigbee[name].report("msTemperatureMeasurement", measuredValue=round(100 * degrees))
+    home.check(cooler)
 
 
 def _warm_office(home: Family, degrees: int) -> None:
@@ -186,7 +196,7 @@ def _pass_time(home: Family, until_time: str, day: int = 0) -> None:
 
 def _wait_for_agents(home: Family) -> None:
     """Wait until each agent has renewed its status, which looks old after a skip."""
-    with sync.connect(home.admin.node) as client:
+    with sync.connect(home.admin.node, patient=True) as client:  # the node may be starting again
         for kind in ("mqtt", "knx", "esphome", "homekit", "notify", "rules"):
             path = f"@.status.agent.{kind}.house"
             until(lambda path=path: state_of(client.get(path).value, datetime.now(UTC)) == "running", path)
