@@ -32,11 +32,12 @@ from kvhouse.runtime.programs import Programs, import_shared
 from kvhouse.runtime.supervisor import Program, Supervisor, next_pause_s, reporting
 from kvhouse.upkeep import nightly, processes
 from kvnode.cli.errors import Exit
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.service import house_control
 from kvnode.service.house_sockets import simulation_link
 from kvnode.service.manager import PIPE_VARIABLE, ServiceManager
-from kvnode.service.unit import PROGRAM_START_S
+from kvnode.service.unit import HOST_VIEW, PROGRAM_START_S
 
 MAX_SCRATCH_BYTES: Final = 30
 """A longer TMPDIR leaves too little room for the paths of a simulation's sockets."""
@@ -100,6 +101,7 @@ class _Host:
         if self._upkeep is None:
             upkeep = self._chore("upkeep", partial(nightly.take_turn, lineup, time.monotonic() + nightly.LOOK_S))
             upkeep.every_s = nightly.LOOK_S
+            upkeep.folder = admin_folder() if self._request.user else HOST_VIEW / admin_folder().relative_to("/")
             self._upkeep = lineup.nightly, self._supervisor.start(upkeep)
         elif self._upkeep[1].pid is None:
             self._upkeep[1].due = time.monotonic()

@@ -75,6 +75,10 @@ class Program:
     """True if its end is no failure. The processes that it has started are stopped with it."""
     every_s: float | None = None
     """If it `runs_once`, the time from its end to another run."""
+    folder: FilePath | None = None
+    """If it `runs_once`, it also runs again when a file appears in this folder or leaves it."""
+    folder_time: int = 0
+    """The folder's modification time at the last start."""
     watchdog_s: float | None = None
     """Once it has said that it is ready, it is killed if it shows no progress for this long."""
     start_s: float = math.inf
@@ -129,6 +133,12 @@ class _Watch:
         elif self.is_ready or start_s < math.inf:
             self._stall.look(now)
             self.is_hung |= self._stall.exceeds(watchdog_s if self.is_ready else start_s)
+
+
+def _time_of(folder: FilePath | None) -> int:
+    with suppress(OSError):
+        return 0 if folder is None else folder.stat().st_mtime_ns
+    return 0
 
 
 def next_pause_s(last_s: float, ran_s: float) -> float:
@@ -259,6 +269,8 @@ class Supervisor:
             self._look_at = now + until_next(LOOK_S, now - AFTER_BEAT_S)
             self._kill_hung(now)
         for program in self._programs:
+            if program.pid is None and program.folder_time != _time_of(program.folder):
+                program.due = now
             if program.pid is None and program.due is None:
                 self._schedule(program, now)
             elif program.due is not None and program.due <= now:
@@ -314,6 +326,7 @@ class Supervisor:
         sys.stdout.flush()
         sys.stderr.flush()
         program.started, program.due, parent = time.monotonic(), None, os.getpid()
+        program.folder_time = _time_of(program.folder)
         signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # until the child has dropped the parent's handlers
         try:
             program.watch = None if program.watchdog_s is None else _Watch()

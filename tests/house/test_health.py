@@ -18,9 +18,10 @@ from kvhouse.host.lineup import Watched
 from kvhouse.upkeep.health import HealthReporter, Relapses, judge
 from kvhouse.upkeep.processes import SETTLED_S, Process
 from kvnode.cli.processes.ports import free_port
+from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 from kvnode.client import connect, sync
 from kvnode.data.clock import Clock, running_on
-from kvnode.model.health import HEALTH, REPORT_EVERY_S, ProgramHealth
+from kvnode.model.health import HEALTH, REPORT_EVERY_S, HostHealth, ProgramHealth
 from tests.support.agents import house_node
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
@@ -168,3 +169,14 @@ def test_a_load_of_twenty_restarts_nothing(real_house: RealHouse) -> None:
         real_house.kv("set", "home.shed.temp", "1")
         real_house.until("home.shed.heater", True)
         assert "restarting" not in real_house.log
+
+
+@pytest.mark.slow
+@pytest.mark.integration
+def test_the_report_soon_says_that_the_recovery_code_is_gone(real_house: RealHouse) -> None:
+    house = real_house
+    house.write(SHED)
+    with house.up():
+        house.until("@.house.health.house", lambda report: HostHealth.from_value(report).has_recovery_code)
+        (admin_folder(house.env) / RECOVERY_FILE).unlink()
+        house.until("@.house.health.house", lambda report: not HostHealth.from_value(report).has_recovery_code)

@@ -95,4 +95,4 @@ def story(home: Family) -> None:
     phone.plug(True)
     becomes("eva", True)
     home.apply("people.yaml", PEOPLE)
-    home.check()
+    home.check({"Hall lamp": False})  # a deleted rule sets its else
