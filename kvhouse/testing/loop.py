@@ -45,7 +45,7 @@ class _Selector(selectors.DefaultSelector):
         super().__init__()
         self._loop: Final = loop
         self._turns = 0
-        self._foreign_workers = _busy_workers()
+        self._foreign_workers = {worker for worker in _busy_workers() if not _is_back_in_pool(worker)}
         """The threads that are still busy for another loop. All loops of a process may share one pool."""
 
     def select(self, timeout: float | None = None) -> _Ready:
@@ -90,6 +90,11 @@ def _busy_workers() -> set[threading.Thread]:
         return set()
     workers: list[Any] = [thread for thread in threading.enumerate() if thread.name == "AnyIO worker thread"]
     return {worker for worker in workers if worker.queue.unfinished_tasks}
+
+
+def _is_back_in_pool(worker: Any) -> bool:
+    """Return True if a thread may get the next job, although it has not yet left its last. Old anyio has no pool."""
+    return hasattr(worker, "pool") and worker in worker.pool.idle_workers
 
 
 class _NumberedTask(asyncio.Task[Any]):
