@@ -62,5 +62,5 @@ def test_a_proxy_a_monitor_and_a_user_without_rights(new_host: Callable[[str], H
         assert not any(claim in said for claim in ("no errors", "no peers", "to add", "to change")), said
     eventually(attic, "kv doctor | grep 'the recovery code is still in /'")
     eventually(attic, "kv get @.house.health.attic | grep 'has_recovery_code.*true'")
-    attic("rm /root/.config/kvnode/admin/recovery-code")
+    attic("rm ~root/.config/kvnode/admin/recovery-code")
     eventually(attic, "kv get @.house.health.attic > report; if grep 'has_recovery_code.*true' report; then false; fi")

@@ -35,7 +35,8 @@ tried = {path: works(connect, path) for path in (
     "/run/kvhouse/sockets/house-broker/node.sock", "/run/kvnode/attic.sock", "/run/kvnode/attic.wake",
 )}
 tried |= {path: works(os.listdir, path) for path in (
-    "/var/lib/kvnode/attic", "/var/lib/kvagents/web", "/var/lib/kvagents/rules-house", "/root/.config/kvnode",
+    "/var/lib/kvnode/attic", "/var/lib/kvagents/web", "/var/lib/kvagents/rules-house",
+    os.path.expanduser("~root/.config/kvnode"),
     "/run/kvhouse/private/host", "/home/eva/house", "/proc/1",
 )}
 tried |= {path: works(write, path) for path in ("/var/lib/kvagents/job-house/new", "/srv/open/new")}

@@ -93,20 +93,20 @@ def test_a_house_is_upgraded(old_host: Callable[[str], Host], tmp_path: Path) ->
 def test_a_house_in_a_terminal_is_upgraded(old_host: Callable[[str], Host], tmp_path: Path, options: str) -> None:
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
     attic = old_host("attic")
-    start = f"systemd-run --unit=terminal --property=KillMode=mixed --setenv=HOME=/root kv up /mnt/house {options}"
+    start = f"systemd-run --unit=terminal --property=KillMode=mixed --setenv=HOME=$HOME kv up /mnt/house {options}"
 
     def sh(script: str) -> str:
-        return eventually(attic, f"export KV_NODE=unix:/root/.local/state/kvnode/attic.sock; {script}")
+        return eventually(attic, f"export KV_NODE=unix:$HOME/.local/state/kvnode/attic.sock; {script}")
 
     attic(start)
     sh("kv set home.wet true; test $(kv get home.contact) = true; kv set home.note kept")
-    keys = sh("cat /root/.local/state/kvnode/attic/key.pem /root/.config/kvnode/admin/key.pem")
+    keys = sh("cat ~/.local/state/kvnode/attic/key.pem ~/.config/kvnode/admin/key.pem")
     attic.pulse(7)
     attic(f"systemctl stop terminal; apt-get install -y /mnt/later.deb; {start}")
     sh(f"kv status | grep -x 'version {upcoming_version()}'; kv doctor")
     sh("kv set home.wet false; test $(kv get home.contact) = false")
     assert sh("kv get home.note; kv get home.pulses").split() == ["kept", "7"]
-    assert sh("cat /root/.local/state/kvnode/attic/key.pem /root/.config/kvnode/admin/key.pem") == keys
+    assert sh("cat ~/.local/state/kvnode/attic/key.pem ~/.config/kvnode/admin/key.pem") == keys
 
 
 def test_a_user_s_services_are_upgraded(old_host: Callable[[str], Host], tmp_path: Path) -> None:
