@@ -188,7 +188,8 @@ def _read(store: Store, period: _Period) -> tuple[dict[str, Any], Track]:
 
 def _small_days(store: Store, periods: Sequence[_Period]) -> list[list[Any]]:
     """Return the parts of as many of the first days as fit into one event."""
-    days, size = [], 0
+    days = []
+    size = 0
     for period in periods:
         head, track = _read(store, period)
         if len(track.times) > PART:
@@ -202,20 +203,28 @@ def _small_days(store: Store, periods: Sequence[_Period]) -> list[list[Any]]:
 
 
 def _merge(store: Store, days: Sequence[tuple[_Period, Sequence[Any]]], applied: Container[str]) -> int:
-    """Merge days from a peer in one transaction, and count those that change. It has `applied` these deletions."""
+    """Merge days from a peer in one transaction, and count those that change.
+
+    `applied` holds the deletions that the peer has already applied.
+    """
     abouts = {period.path: msgspec.json.decode(parts[0]["about"], type=About) for period, parts in days}
     store.name([(path, about) for path, about in abouts.items() if path not in store.series])
-    pending = [deletion for deletion in edits.deletions(store) if deletion.id not in applied]
+    unapplied = [deletion for deletion in edits.deletions(store) if deletion.id not in applied]
     changed = 0
     with ExitStack() as writing:
         for period, (head, *blocks) in days:
-            series, unit = store.series[period.path], abouts[period.path].unit
+            series = store.series[period.path]
+            unit = abouts[period.path].unit
             if unit and series.about.unit not in (None, unit):
                 continue  # one of the two has yet to convert, which puts the day into its journal again
-            theirs, hours = chained(map(decode, blocks)), wire.to_spans(head["hours"])
-            for deletion in (one for one in pending if one.path == str(period.path)):
-                theirs, hours = deletion.applied(theirs), [hour for hour in hours if not deletion.hits_hour(hour)]
-            start, end = max(period.start, series.floor), period.end
+            theirs = chained(map(decode, blocks))
+            hours = wire.to_spans(head["hours"])
+            for deletion in unapplied:
+                if deletion.path == str(period.path):
+                    theirs = deletion.applied(theirs)
+                    hours = [hour for hour in hours if not deletion.hits_hour(hour)]
+            start = max(period.start, series.floor)
+            end = period.end
             ours = store.read(period.path, start, end)
             # What is left of expired points says nothing about gaps.
             both = between(union(ours, theirs) if end > head["floor"] else merged([theirs, ours]), start, end)
