@@ -18,6 +18,7 @@ from kvhouse.host.hosts import Layout
 from kvhouse.host.joining import refuse_second_cluster
 from kvhouse.host.lineup import Lineup, Request, lineup_file, read_lineup
 from kvhouse.runtime import running, units
+from kvhouse.runtime.host_setup import HostSetup
 from kvhouse.runtime.steward import Steward
 from kvhouse.runtime.takeover import Takeover, find_takeover
 from kvnode.cli.errors import CliError, Exit, complain
@@ -37,13 +38,13 @@ def install(request: Request, *, start: bool, dry_run: bool) -> int:
         units.check_possible(takeover.layout, start=start)
         takeover.prepare(texts, start=start)
         request = replace(request, host=takeover.layout.name)
-    steward = Steward(request)
-    layout = steward.layout
-    planned = steward.planned()
+    setup = HostSetup(request)
+    layout = setup.layout
+    planned = setup.planned()
     refuse_second_cluster(request, layout, planned)
     text = units.text_of(request, layout)
     replaced = units.replaced_units(layout, planned)
-    steward.warn_of_host()
+    setup.warn_of_host()
     if dry_run:
         sys.stdout.write(f"# {units.file_of(layout)}\n{text}\n")
         servers = [f"{name} on {address}" for name, address in planned.listeners.items()]
@@ -54,7 +55,7 @@ def install(request: Request, *, start: bool, dry_run: bool) -> int:
     units.check_possible(layout, start=start)
     if start and not replaced and not units.file_of(layout).exists():
         running.refuse_if_taken(planned)
-    steward.provide()
+    setup.provide()
     if read_lineup(layout.last_lineup) is None:
         planned.save(layout.last_lineup)
     if not units.is_written(layout, text):
@@ -86,7 +87,7 @@ def _start(request: Request, layout: Layout, takeover: Takeover | None, replaced
     if takeover is not None:
         asyncio.run(takeover.apply())
     steward = Steward(request)
-    steward.provide()  # completes the owner's link
+    steward.setup.provide()  # completes the owner's link
 
     def follow(_: Lineup) -> Mapping[str, int | None]:
         if not wake_house(layout.socket, wait_s=ROUND_S):

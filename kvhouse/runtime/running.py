@@ -29,7 +29,8 @@ POLL_S: Final = 0.05
 
 def take_round(request: Request, before: Lineup | None, start: Start) -> None:
     """Start a host, or bring it up to date. Raises CliError."""
-    steward, pids = Steward(request, before), dict[str, int | None]()
+    steward = Steward(request, before)
+    pids: dict[str, int | None] = {}
 
     def start_programs(wanted: Lineup) -> Mapping[str, int | None]:
         _prepare(request, steward.layout, wanted)
@@ -39,14 +40,14 @@ def take_round(request: Request, before: Lineup | None, start: Start) -> None:
         return pids
 
     if before is None:
-        servers = steward.lineup(())
+        servers = steward.setup.lineup(())
         if request.install:  # a port that is taken keeps only its own server from starting
             units.remove_replaced(steward.layout, servers)
         else:
             if not request.simulate:
                 refuse_second_cluster(request, steward.layout, servers)
             refuse_if_taken(servers)
-        steward.provide()
+        steward.setup.provide()
         start_programs(servers.only(NODE))
     running = steward.settle(start_programs)
     if request.install:
@@ -55,7 +56,7 @@ def take_round(request: Request, before: Lineup | None, start: Start) -> None:
             running.save(steward.layout.last_lineup)
     elif before is None:
         if not request.simulate:
-            steward.warn_of_host()
+            steward.setup.warn_of_host()
         wait_for_servers(running, pids, "the messages above")
         if request.simulate:
             complain("this is a simulation: no device is opened, no message is sent, and nothing is kept")
