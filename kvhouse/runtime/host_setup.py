@@ -156,25 +156,25 @@ class HostSetup:
         settings = usable(self.settings, self.layout)
         if self._free is not None:
             settings = settings.at(self._free if self._before is None else self._before.listeners)
-        found = lineup(settings, self.layout, agents, light, simulate=self._request.simulate)
-        log_format = found.programs[NODE].options.get("log-format", "")
-        for name, program in found.programs.items():
+        wanted = lineup(settings, self.layout, agents, light, simulate=self._request.simulate)
+        log_format = wanted.programs[NODE].options.get("log-format", "")
+        for name, program in wanted.programs.items():
             if sys.stderr.isatty() and not self._request.install:  # people want to read only of trouble
                 program.options.setdefault("log-level", "warning")
-            found.programs[name] = msgspec.structs.replace(
+            wanted.programs[name] = msgspec.structs.replace(
                 program,
                 secrets=founding.secrets_time(self.layout, program),
                 code=code_stamp(program.kind) if program.name else "",
                 account=None if self._request.user else account_of(program),
                 log_format=log_format,
             )
-        return msgspec.structs.replace(found, nightly=self._nightly())
+        return msgspec.structs.replace(wanted, nightly=self._nightly())
 
     def planned(self) -> Lineup:
         """Describe the host by its files alone, for when no node can be asked."""
         agents = self.settings.agents if self.house is None else roster.placement(self.house)[self.layout.name]
-        found = survey(self.house.entries if self.house else {}, map(root_of, agents))
-        return self.lineup(agents, [name_of(root) for root in found.kinds if may_share(found, root)])
+        surveyed = survey(self.house.entries if self.house else {}, map(root_of, agents))
+        return self.lineup(agents, [name_of(root) for root in surveyed.kinds if may_share(surveyed, root)])
 
     def warn_of_host(self) -> None:
         """Say what this machine lacks for the host's programs."""
