@@ -62,8 +62,9 @@ def open_errors(host: Host) -> str:
     return "\n".join(record["message"] for record in records if not record.get("resolved"))
 
 
-def addresses_of(host: Host, interface: str = "eth0") -> str:
-    return subprocess.check_output([*host.enter, "ip", "-4", "addr", "show", interface], text=True)
+def has_address(host: Host, interface: str = "eth0") -> bool:
+    """Return True if the host holds the house's address."""
+    return f"{ADDRESS}/32" in subprocess.check_output([*host.enter, "ip", "-4", "addr", "show", interface], text=True)
 
 
 def build(tour: Tour) -> None:
@@ -190,7 +191,7 @@ def proxy_arp(tour: Tour) -> None:
     with firewall(tour.router.enter, f"ip daddr {ADDRESS} drop"):
         lead.power_off()
         ip(f"addr add {ADDRESS}/32 dev eth0", tour.router.enter)
-        until(lambda: f"{ADDRESS}/32" in addresses_of(standby), "the address", 15)
+        until(lambda: has_address(standby), "the address", 15)
         ip(f"addr del {ADDRESS}/32 dev eth0", tour.router.enter)
     ip("neigh flush dev switch")
     tour.recovery(lambda: None, without=lead)
@@ -205,16 +206,22 @@ def change_interface(tour: Tour) -> None:
     for words in ("link set eth1 up", f"addr del {own} dev eth0", f"addr add {own} dev eth1"):
         ip(words, lead.enter)
     ip(f"route replace default via {ROUTER}", lead.enter)
-    until(lambda: f"{ADDRESS}/32" in addresses_of(lead, "eth1"), "the address", 15)
+    until(lambda: has_address(lead, "eth1"), "the address", 15)
     neighbour = ["ip", "neigh", "show", ADDRESS]
     until(lambda: hardware in subprocess.check_output(neighbour, text=True), "an announcement", 5)
     until(tour.checks["tap"], "the page")
 
 
 def move_by_hand(tour: Tour) -> float:
-    _, standby = at_rest(tour)
-    outages = tour.recovery(lambda: standby.kv("cluster", "lead", standby.name, "--for", "20s"), without=standby)
-    assert tour.lead() is standby
+    lead, standby = at_rest(tour)
+
+    def move() -> None:
+        """Return once the agents and the address have moved, so that the checks cover the whole move."""
+        standby.kv("cluster", "lead", standby.name, "--for", "20s")
+        assert tour.lead() is standby
+        until(lambda: has_address(standby) and not has_address(lead), "the address")
+
+    outages = tour.recovery(move, without=standby)
     time.sleep(QUIET_S)  # as in the tour, each move is timed in a house at rest
     return outages["KNX"]
 
