@@ -4,7 +4,7 @@
     PATH.token   1798577331000000                                                         the last token
 
 Compare-and-set is atomic on one node, so its clients exclude one another. Clients of different nodes can both get the
-lock, even while the nodes are linked. When their claims meet, the greater token wins, since a resource that checks
+lock, even while the nodes are linked. When their leases meet, the greater token wins, since a resource that checks
 tokens would already refuse the other.
 
 A token is the time in microseconds, but at least one more than the last token. A plain count would give both sides of a
@@ -46,7 +46,7 @@ RETRY_S: Final = 0.1
 RELEASE_S: Final = 2.0
 
 
-class _Claim(msgspec.Struct, frozen=True, order=True):
+class _Lease(msgspec.Struct, frozen=True, order=True):
     """The value of a lock. Of concurrent ones, the greatest wins."""
 
     token: int
@@ -54,11 +54,11 @@ class _Claim(msgspec.Struct, frozen=True, order=True):
     holder: str
 
 
-def _claims_in(reading: Reading | None) -> list[_Claim]:
+def _leases_in(reading: Reading | None) -> list[_Lease]:
     if reading is None:
         return []
     try:
-        return [msgspec.convert(version.value, _Claim) for version in reading.siblings if not version.deleted]
+        return [msgspec.convert(version.value, _Lease) for version in reading.siblings if not version.deleted]
     except msgspec.ValidationError:
         raise refused("unsuitable", f"{reading.path} has a value that is not a lock; choose another path") from None
 
@@ -81,7 +81,7 @@ class Lock:
     @property
     def token(self) -> int:
         """The fencing token. It is greater than that of every earlier holder that the node knows of."""
-        return self._holder.claim.token
+        return self._holder.lease.token
 
     @property
     def is_held(self) -> bool:
@@ -115,7 +115,7 @@ class LockHolder:
         self._events: Final = events or LockEvents()
         self._seen_nodes: Final[set[str]] = set()
         self._renew_at = 0.0
-        self.claim = _Claim(0, secrets.token_hex(8), f"{platform.node()}:{os.getpid()}")
+        self.lease = _Lease(0, secrets.token_hex(8), f"{platform.node()}:{os.getpid()}")
         self.held_until = -math.inf
 
     async def acquire(self, wait_s: float) -> None:
@@ -143,30 +143,30 @@ class LockHolder:
                     self._events.waiting(reason)
                 await _next_change(changes, min(deadline, SYSTEM.steady() + self._ttl_s))
 
-    async def _try_to_acquire(self) -> _Claim | None:
-        """Take the lock if it is free. Otherwise return the claim that is in the way."""
+    async def _try_to_acquire(self) -> _Lease | None:
+        """Take the lock if it is free. Otherwise return the lease that is in the way."""
         await wait_for_start(self._client)
         lock = await self._read(self._path)
-        claims = _claims_in(lock)
-        rivals = [claim for claim in claims if claim.session != self.claim.session]
+        leases = _leases_in(lock)
+        rivals = [lease for lease in leases if lease.session != self.lease.session]
         if lock is not None and rivals and not self._is_abandoned(lock):
             return max(rivals)
         last = await self._read(self._token_path)
-        highest = max([_token_in(last), *(claim.token for claim in claims)])
+        highest = max([_token_in(last), *(lease.token for lease in leases)])
         now_us = int(SYSTEM.now().timestamp() * 1_000_000)
-        self.claim = msgspec.structs.replace(self.claim, token=max(highest + 1, now_us))
+        self.lease = msgspec.structs.replace(self.lease, token=max(highest + 1, now_us))
         await self._write(lock, last)
         if lock is None and last is None:
             self._adopt_token(await reading_or_none(self._client, self._path))
         return None
 
     def _adopt_token(self, lock: Reading | None) -> None:
-        """Take over the token of this holder's stored claim, which the node may have raised. Raises CasFailed."""
-        for claim in _claims_in(lock):
-            if claim.session == self.claim.session:
-                self.claim = claim
+        """Take over the token of this holder's stored lease, which the node may have raised. Raises CasFailed."""
+        for lease in _leases_in(lock):
+            if lease.session == self.lease.session:
+                self.lease = lease
                 return
-        raise CasFailed("cas_failed", "the claim has been replaced")
+        raise CasFailed("cas_failed", "the lease has been replaced")
 
     async def _read(self, path: Path) -> Reading | None:
         """Read one of the lock's entries, and report the other nodes through which it was written."""
@@ -186,9 +186,9 @@ class LockHolder:
 
     async def _write(self, lock: Reading | None, last: Reading | None) -> None:
         began = SYSTEM.steady()
-        writes = [Put(self._path, msgspec.structs.asdict(self.claim), lock or ABSENT, ttl_ms=int(self._ttl_s * 1000))]
-        if last is None or last.conflict or last.value != self.claim.token:
-            writes.append(Put(self._token_path, self.claim.token, last or ABSENT))
+        writes = [Put(self._path, msgspec.structs.asdict(self.lease), lock or ABSENT, ttl_ms=int(self._ttl_s * 1000))]
+        if last is None or last.conflict or last.value != self.lease.token:
+            writes.append(Put(self._token_path, self.lease.token, last or ABSENT))
         await self._client.batch(writes)
         self._renew_at = began + self._ttl_s * RENEW_SHARE
         self.held_until = began + self._ttl_s * (1 - STOP_SHARE)
@@ -212,28 +212,28 @@ class LockHolder:
         return "it could not be renewed in time"
 
     async def _check_and_renew(self) -> None:
-        """Renew the lease if that is due, or to replace a loser's claim. Raises LockLost."""
+        """Renew the lease if that is due, or to replace a loser's lease. Raises LockLost."""
         lock = await self._read(self._path)
         last = await self._read(self._token_path)
         if lock is None:
             raise LockLost("lock_lost", "it was deleted, or has run out")
-        winner = max(_claims_in(lock))
-        if winner != self.claim:
+        winner = max(_leases_in(lock))
+        if winner != self.lease:
             raise LockLost("lock_lost", f"{winner.holder} has taken it")
-        if _token_in(last) > self.claim.token:
+        if _token_in(last) > self.lease.token:
             raise LockLost("lock_lost", "a client of another node has held it meanwhile")
         if lock.conflict or SYSTEM.steady() >= self._renew_at:
             await self._write(lock, last)
 
     async def release(self) -> None:
-        """Delete the claim, unless another has won. If that fails, its lease ends it."""
+        """Delete the lease, unless another has won. If that fails, the lease runs out."""
         self.held_until = -math.inf
-        if not self.claim.token:
+        if not self.lease.token:
             return
         with anyio.move_on_after(RELEASE_S, shield=True), suppress(KvError):
             lock = await reading_or_none(self._client, self._path)
             self._adopt_token(lock)
-            if max(_claims_in(lock), default=None) == self.claim:
+            if max(_leases_in(lock), default=None) == self.lease:
                 await self._client.batch([Del(self._path, lock)])
 
 

@@ -37,7 +37,7 @@ LATE: Final = " [late "
 TOTALS: Final = "totals"
 """A client's feature: it wants each counter as one entry."""
 TOKENS: Final = "tokens"
-"""A client's feature: it reads its claim back after taking a lock, so the node may raise the token."""
+"""A client's feature: it reads its lease back after taking a lock, so the node may raise the token."""
 
 Elements = tuple[str | int, ...]
 Ranges = Mapping[str, tuple[int, ...]]

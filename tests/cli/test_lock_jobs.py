@@ -115,7 +115,7 @@ def test_a_contender_on_another_node_is_reported(tmp_path):
         assert lock_at(attic).stderr == ""
         with sync.connect(attic.address) as first, sync.connect(cellar.address) as second:
             with first.lock("job"):
-                wait_for(lambda: list(second.tree("job", depth=0)) != [], "the claim")
+                wait_for(lambda: list(second.tree("job", depth=0)) != [], "the lease")
                 held = lock_at(cellar, "--no-wait")
             assert (held.returncode, "through another node, attic" in held.stderr) == (4, True)
         assert "through another node, attic" in lock_at(cellar).stderr

@@ -4,7 +4,7 @@ Clocks cannot do that, since they may be set back. So a node records the highest
 ``@.locks.NODE``, in the batch that takes a lock. If the lock has no entries, it lifts the token above all such records.
 
 ``PATH.token`` is then needed only by the other nodes, whose holder learns from it that the lock was taken during a cut.
-It expires after :data:`KEEP_MS`. A node without other members deletes it with the claim.
+It expires after :data:`KEEP_MS`. A node without other members deletes it with the lease.
 """
 
 from __future__ import annotations
@@ -40,17 +40,17 @@ class LockTokens:
 
     def expand(self, changes: Sequence[Change]) -> Expansion | None:
         """Return the changes to store, or None if the batch needs no others."""
-        claim = changes[0]
-        if claim.expect is None or self._replica.state.view is not None:
+        lease = changes[0]
+        if lease.expect is None or self._replica.state.view is not None:
             return None
-        if len(changes) == 1 and claim.value is None:
-            return self._release(claim)
-        if len(changes) == 2 and claim.ttl_ms is not None and changes[1].path == (*claim.path, "token"):
-            return self._acquire(claim, changes[1])
+        if len(changes) == 1 and lease.value is None:
+            return self._release(lease)
+        if len(changes) == 2 and lease.ttl_ms is not None and changes[1].path == (*lease.path, "token"):
+            return self._acquire(lease, changes[1])
         return None
 
-    def _acquire(self, claim: Change, last: Change) -> Expansion | None:
-        token = token_of_claim(claim.value)
+    def _acquire(self, lease: Change, last: Change) -> Expansion | None:
+        token = token_of_lease(lease.value)
         if token is None or last.value != pack(token):
             return None
         for _, siblings in self._replica.tree.scan(LOCKS):
@@ -58,24 +58,24 @@ class LockTokens:
         now_ms = self._wall_ms()
         if token > max((now_ms + MAX_LEAD_MS) * 1000, self._highest + 1):
             return None
-        if not claim.expect and not last.expect:
+        if not lease.expect and not last.expect:
             token = max(token, self._highest + 1)
         self._highest = max(self._highest, token)
-        claim = replace(claim, value=pack(_decoded(claim.value) | {"token": token}))
+        lease = replace(lease, value=pack(_decoded(lease.value) | {"token": token}))
         last = replace(last, value=pack(token), expiry=now_ms + KEEP_MS)
-        return Expansion([], [claim, last], [Change(self._record, pack(self._highest), "node")])
+        return Expansion([], [lease, last], [Change(self._record, pack(self._highest), "node")])
 
     def _release(self, delete: Change) -> Expansion | None:
-        claims = self._replica.tree.at(delete.path)
+        leases = self._replica.tree.at(delete.path)
         last = self._replica.tree.at((*delete.path, "token"))
-        if len(claims) != 1 or len(last) != 1 or self._replica.acks.others():
+        if len(leases) != 1 or len(last) != 1 or self._replica.acks.others():
             return None
-        if last[0].expiry is None or _tokens_in(last) != [token_of_claim(bytes(claims[0].details.value))]:
+        if last[0].expiry is None or _tokens_in(last) != [token_of_lease(bytes(leases[0].details.value))]:
             return None
         return Expansion([], [delete], [Change(delete.path / ("token",), None, "node")])
 
 
-def token_of_claim(packed: bytes | None) -> int | None:
+def token_of_lease(packed: bytes | None) -> int | None:
     """Return the token in the value of a lock, or None for any other value."""
     match _decoded(packed):
         case {"token": int(token), "session": _, "holder": _}:

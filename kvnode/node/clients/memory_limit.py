@@ -19,7 +19,7 @@ from kvnode.core.path import Path
 from kvnode.core.state import State
 from kvnode.core.system import SYSTEM
 
-from .lock_tokens import token_of_claim
+from .lock_tokens import token_of_lease
 from .validation import RequestError
 
 NEAR: Final = 0.9
@@ -132,14 +132,14 @@ class MemoryLimit:
 
     def _admit_lock(self, changes: Sequence[Change]) -> bool:
         """Return True for the write that takes a lock, so that a clean-up job can start."""
-        claim, *others = changes
-        if claim.ttl_ms is None or any(other.path != (*claim.path, "token") for other in others):
+        lease, *others = changes
+        if lease.ttl_ms is None or any(other.path != (*lease.path, "token") for other in others):
             return False
-        if sum(len(change.value or b"") for change in changes) > LOCK_BYTES or token_of_claim(claim.value) is None:
+        if sum(len(change.value or b"") for change in changes) > LOCK_BYTES or token_of_lease(lease.value) is None:
             return False
         if len(self._locks) < MAX_LOCKS:
-            self._locks.add(claim.path)
-        return claim.path in self._locks
+            self._locks.add(lease.path)
+        return lease.path in self._locks
 
     def _needs_room(self, change: Change) -> bool:
         if change.value is None or change.path[:1] == (SYSTEM,):

@@ -3,13 +3,13 @@
 Two bids *conflict* if both are for the same part, or if one undoes the other, as "off" does with "60 %". There are
 three sorts of bid:
 
-* A *claim* is the bid of an active state rule, one with ``while`` or ``during``. A claim holds back weaker bids for as
+* A *standing* bid is that of an active state rule, one with ``while`` or ``during``. It holds back weaker bids for as
   long as the rule is active.
 * An *override* is the bid of a rule that has yet to ``restore`` the value.
 * A *single* bid is any other, and acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
 
-Claims and single bids are settled as if there were no overrides. Their result is the *base value*. An override *covers*
-the base value, until ``restore`` gives that value back. For example, with a window rule that overrides the setpoint::
+Standing and single bids are settled as if there were no overrides. Their result is the *base value*. An override
+*covers* the base value, until ``restore`` gives that value back. For example, a window rule overrides the setpoint::
 
     event                   base value          at the device
     the window opens        21                  8
@@ -17,7 +17,7 @@ the base value, until ``restore`` gives that value back. For example, with a win
     the window closes       17                  17
 
 An :class:`Arbiter` is a view of the rules' present states, and keeps nothing of its own. ``Running.precedence`` ranks
-claims and overrides.
+standing bids and overrides.
 """
 
 from __future__ import annotations
@@ -37,16 +37,16 @@ class Arbiter:
     def __init__(self, bids: Sequence[Bid], now: datetime) -> None:
         self.bids: Final = [bid for bid in bids if not (bid.want.is_waiting and bid.is_paused(now))]
         self._now: Final = now
-        self.claims: Final = _strongest([bid for bid in self.bids if bid.is_claim], _precedence, _excludes)
+        self.standing_bids: Final = _strongest([bid for bid in self.bids if bid.is_standing], _precedence, _excludes)
         self.overrides: Final = _strongest([bid for bid in self.bids if bid.is_override], _precedence, _excludes)
 
     def blocker(self, bid: Bid) -> Bid | None:
-        """Return the claim or override that holds a bid back."""
-        if bid in self.claims:
+        """Return the standing bid or override that holds a bid back."""
+        if bid in self.standing_bids:
             return None
-        for claim in self.claims:
-            if _excludes(claim, bid) and _outranks(claim, bid):
-                return claim
+        for standing in self.standing_bids:
+            if _excludes(standing, bid) and _outranks(standing, bid):
+                return standing
         if bid.is_override and bid not in self.overrides:
             return next((override for override in self.overrides if _excludes(override, bid)), None)
         return None
@@ -79,7 +79,7 @@ class Arbiter:
     def in_force(self, decided_at: datetime | None) -> list[Bid]:
         """Return the bids that say what the rules want now. `decided_at` is when a person last took or left the device.
 
-        A claim that another rule's command has replaced counts again once a person has replaced that command.
+        A standing bid that another rule's command has replaced counts again once a person has replaced that command.
         """
         candidates = []
         for bid in self.bids:
@@ -131,7 +131,7 @@ def _are_rivals(bid: Bid, other: Bid) -> bool:
 
 
 def _excludes(stronger: Bid, bid: Bid) -> bool:
-    """Return True if a claim or override leaves no room for a bid. A colour does not keep a lamp from going off."""
+    """Return True if a lasting bid leaves no room for another. A colour does not keep a lamp from going off."""
     profile = stronger.write.profile
     is_colour = bool(stronger.power) and profile.name != MAIN and not profile.surely_switches
     if is_colour and stronger.write.path != bid.write.path:
@@ -139,14 +139,14 @@ def _excludes(stronger: Bid, bid: Bid) -> bool:
     return _are_rivals(stronger, bid)
 
 
-def _outranks(claim: Bid, bid: Bid) -> bool:
-    if bid.is_claim:
+def _outranks(standing: Bid, bid: Bid) -> bool:
+    if bid.is_standing:
         return True
     if bid.is_override or (bid.want.is_restored and not bid.rule.is_safety):
-        return claim.rule.priority > bid.rule.priority
+        return standing.rule.priority > bid.rule.priority
     if bid.is_else:
-        return _leaves_the_device(bid) or claim.rule.priority >= bid.rule.priority
-    return claim.rule.priority > bid.rule.priority
+        return _leaves_the_device(bid) or standing.rule.priority >= bid.rule.priority
+    return standing.rule.priority > bid.rule.priority
 
 
 def _leaves_the_device(bid: Bid) -> bool:

@@ -46,13 +46,13 @@ class Bid:
         return self.running.overrides(self.write.path)
 
     @property
-    def is_claim(self) -> bool:
+    def is_standing(self) -> bool:
         """True for the value of an active state rule, unless the value is an override."""
         return self.running.state.active and not self.want.is_restored and not self.is_override
 
     @property
     def is_lasting(self) -> bool:
-        """True for a claim or an override. Any other bid acts once."""
+        """True for a standing bid or an override. Any other bid acts once."""
         return self.is_override or (self.running.state.active and not self.want.is_restored)
 
     @property
@@ -175,7 +175,7 @@ class Bid:
         return False
 
     def become_wish(self) -> None:
-        """Let a command outlast a hold, or keep up another rule's claim."""
+        """Let a command outlast a hold, or keep up another rule's standing bid."""
         self._update(is_wish=True)
 
     def on_first_sent(self, choices: tuple[str, ...]) -> None:
@@ -187,7 +187,7 @@ class Bid:
         self._update(is_done=is_carried_out)
 
     def give_way(self, now: datetime) -> None:
-        """End the bid in favour of a newer one. A claim or an override keeps its place in the order."""
+        """End the bid in favour of a newer one. A standing bid or an override keeps its place in the order."""
         if self.is_lasting:
             self._update(is_waiting=False, postponed=None, replaced=now, after=self.want.after or ())
         else:

@@ -340,8 +340,8 @@ class Debts:
             if debt.stage is not Stage.GIVEN_UP and not is_urgent:
                 continue
             bid = Bid(running, write, Want(debt.value, debt.due))
-            claims = Arbiter(self._outputs.bids(write.device), now).claims
-            is_outranked = any(claim.conflicts_with(bid) and claim.rule.rank > bid.rule.rank for claim in claims)
+            standing = Arbiter(self._outputs.bids(write.device), now).standing_bids
+            is_outranked = any(other.conflicts_with(bid) and other.rule.rank > bid.rule.rank for other in standing)
             if self._has_value(bid) or is_outranked or self._device_agents.is_held(write.command, now):
                 continue
             what = f"{path} was not set to {shown(debt.value)} for {running.rule.name}"

@@ -44,10 +44,10 @@ class SafetyEnds:
         rule = running.rule
         held = next(write for write in rule.writes if write.command == hold.src)
         device = held.device
-        has_claim = any(bid.is_claim and bid.running is not running for bid in self._outputs.bids(device))
-        if stays(rule, held) and (reads_alarm(rule) or not has_claim):
+        has_standing_bid = any(bid.is_standing and bid.running is not running for bid in self._outputs.bids(device))
+        if stays(rule, held) and (reads_alarm(rule) or not has_standing_bid):
             return replace(hold, stays=True)
-        if has_claim or self._outputs.has_person_agreed(running, device):
+        if has_standing_bid or self._outputs.has_person_agreed(running, device):
             return hold
         then: dict[Path, Any] = {}
         for write in _writes(certain_steps(rule, rule.otherwise, {}, self._facts, now)):

@@ -281,12 +281,12 @@ class Judge:
         return []
 
     def _drop_suspect(self, change: Observation) -> list[_Tried]:
-        """Take a change from the suspects of all rules, because one of them has claimed it."""
-        claimed = change.time, str(change.path)
+        """Take a change from the suspects of all rules, because one of them accounts for it."""
+        explained = change.time, str(change.path)
         writers = [self._tried[rule] for rule in self._writers[change.path]]
         for tried in writers:
             suspects = tried.tally.suspects
-            tried.tally.suspects = [suspect for suspect in suspects if (suspect.time, suspect.path) != claimed]
+            tried.tally.suspects = [suspect for suspect in suspects if (suspect.time, suspect.path) != explained]
         return writers
 
     def _end_differences(self, tried: _Tried) -> bool:

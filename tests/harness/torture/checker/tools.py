@@ -110,7 +110,7 @@ def _updates_are_kept(records: Sequence[Record], final: Mapping[str, list[Any]])
 
 
 def _locks_exclude(records: Sequence[Record]) -> Iterator[Violation]:
-    """Check the holders on each node. A claim from another node may end a lock before its holder knows."""
+    """Check the holders on each node. A lease from another node may end a lock before its holder knows."""
     holders: dict[tuple[str, str], list[Held]] = defaultdict(list)
     for record in records:
         if isinstance(record, Held):
