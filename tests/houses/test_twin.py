@@ -17,7 +17,7 @@ from tests.houses.test_planted_bugs import Bug, plant, returns
 STORIES = Path(__file__).parent / "stories"
 BUGS = [
     ("evening", "cut-long-old-clock", "kvagents.rules.engine.deadlines.recall", None),
-    ("evening", "standby-first", "kvagents.rules.arbitration.overrides.hidden_values", {}),
+    ("evening", "standby-first", "kvagents.rules.arbitration.borrowing.hidden_values", {}),
     ("people", "two-leads", "kvagents.framework.tree.follower.is_inferred", False),
     ("people", "two-leads-across-an-input", "kvagents.rules.engine.meetings.question_of", None),
     ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_debt", False),

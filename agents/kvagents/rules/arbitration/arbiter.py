@@ -5,11 +5,11 @@ three sorts of bid:
 
 * A *standing* bid is that of an active state rule, one with ``while`` or ``during``. It holds back weaker bids for as
   long as the rule is active.
-* An *override* is the bid of a rule that has yet to ``restore`` the value.
+* A *borrowing* bid is that of a rule that has yet to ``restore`` the value.
 * A *single* bid is any other, and acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
 
-Standing and single bids are settled as if there were no overrides. Their result is the *base value*. An override
-*covers* the base value, until ``restore`` gives that value back. For example, a window rule overrides the setpoint::
+Standing and single bids are settled as if there were no borrowing bids. Their result is the *base value*. A borrowing
+bid *covers* the base value, until ``restore`` gives that value back. For example, a window rule borrows the setpoint::
 
     event                   base value          at the device
     the window opens        21                  8
@@ -17,7 +17,7 @@ Standing and single bids are settled as if there were no overrides. Their result
     the window closes       17                  17
 
 An :class:`Arbiter` is a view of the rules' present states, and keeps nothing of its own. ``Running.precedence`` ranks
-standing bids and overrides.
+standing and borrowing bids.
 """
 
 from __future__ import annotations
@@ -38,28 +38,28 @@ class Arbiter:
         self.bids: Final = [bid for bid in bids if not (bid.want.is_waiting and bid.is_paused(now))]
         self._now: Final = now
         self.standing_bids: Final = _strongest([bid for bid in self.bids if bid.is_standing], _precedence, _excludes)
-        self.overrides: Final = _strongest([bid for bid in self.bids if bid.is_override], _precedence, _excludes)
+        self.borrowing_bids: Final = _strongest([bid for bid in self.bids if bid.is_borrowing], _precedence, _excludes)
 
     def blocker(self, bid: Bid) -> Bid | None:
-        """Return the standing bid or override that holds a bid back."""
+        """Return the standing or borrowing bid that holds a bid back."""
         if bid in self.standing_bids:
             return None
         for standing in self.standing_bids:
             if _excludes(standing, bid) and _outranks(standing, bid):
                 return standing
-        if bid.is_override and bid not in self.overrides:
-            return next((override for override in self.overrides if _excludes(override, bid)), None)
+        if bid.is_borrowing and bid not in self.borrowing_bids:
+            return next((other for other in self.borrowing_bids if _excludes(other, bid)), None)
         return None
 
     def cover(self, bid: Bid) -> Bid | None:
-        """Return the override that keeps a bid's value from the device until ``restore``."""
-        for override in self.overrides:
-            if override.running is bid.running or bid.is_override:
+        """Return the borrowing bid that keeps a bid's value from the device until ``restore``."""
+        for borrower in self.borrowing_bids:
+            if borrower.running is bid.running or bid.is_borrowing:
                 continue
-            is_overridden = override.running.overrides(bid.write.path) or _excludes(override, bid)
-            gives_way = bid.want.is_restored or _leaves_the_device(bid) or bid.rule.priority <= override.rule.priority
-            if is_overridden and gives_way:
-                return override
+            is_borrowed = borrower.running.has_borrowed(bid.write.path) or _excludes(borrower, bid)
+            gives_way = bid.want.is_restored or _leaves_the_device(bid) or bid.rule.priority <= borrower.rule.priority
+            if is_borrowed and gives_way:
+                return borrower
         return None
 
     def due(self, ended: Sequence[Bid]) -> list[Bid]:
@@ -72,7 +72,7 @@ class Arbiter:
             return False
         for gone in ended:
             gives_back = any(other.running is gone.running and other.want.is_restored for other in self.bids)
-            if gone.conflicts_with(bid) and (bid.is_override or not gives_back):
+            if gone.conflicts_with(bid) and (bid.is_borrowing or not gives_back):
                 return True
         return False
 
@@ -90,17 +90,17 @@ class Arbiter:
                 continue
             if want.replaced is not None and (decided_at is None or decided_at < want.replaced):
                 continue
-            if want.is_wish or bid.is_override:
+            if want.is_wish or bid.is_borrowing:
                 candidates.append(bid)
         return _strongest(candidates, lambda bid: bid.want.time, _are_rivals)
 
 
 def winners(due: Sequence[Bid]) -> list[Bid]:
     """Choose among bids that are due together. A bid that `can_wait` goes first, and then the newest."""
-    overrides = [bid for bid in due if bid.is_override]
-    others = [bid for bid in due if bid not in overrides]
+    borrowing_bids = [bid for bid in due if bid.is_borrowing]
+    others = [bid for bid in due if bid not in borrowing_bids]
     chosen = _strongest(others, lambda bid: (bid.can_wait, bid.want.time), _are_rivals)
-    return [*overrides, *(bid for bid in others if bid in chosen)]
+    return [*borrowing_bids, *(bid for bid in others if bid in chosen)]
 
 
 def _strongest(bids: list[Bid], strength: Callable[[Bid], Any], beats: Callable[[Bid, Bid], bool]) -> list[Bid]:
@@ -142,7 +142,7 @@ def _excludes(stronger: Bid, bid: Bid) -> bool:
 def _outranks(standing: Bid, bid: Bid) -> bool:
     if bid.is_standing:
         return True
-    if bid.is_override or (bid.want.is_restored and not bid.rule.is_safety):
+    if bid.is_borrowing or (bid.want.is_restored and not bid.rule.is_safety):
         return standing.rule.priority > bid.rule.priority
     if bid.is_else:
         return _leaves_the_device(bid) or standing.rule.priority >= bid.rule.priority

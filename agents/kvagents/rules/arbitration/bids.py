@@ -39,21 +39,21 @@ class Bid:
         return self.running.rule
 
     @property
-    def is_override(self) -> bool:
-        """True if the rule has yet to restore this value. A safety rule makes no overrides."""
+    def is_borrowing(self) -> bool:
+        """True if the rule has yet to restore this value. A safety rule borrows nothing."""
         if self.want.is_restored or self.rule.is_safety:
             return False
-        return self.running.overrides(self.write.path)
+        return self.running.has_borrowed(self.write.path)
 
     @property
     def is_standing(self) -> bool:
-        """True for the value of an active state rule, unless the value is an override."""
-        return self.running.state.active and not self.want.is_restored and not self.is_override
+        """True for the value of an active state rule, unless the rule has borrowed the output."""
+        return self.running.state.active and not self.want.is_restored and not self.is_borrowing
 
     @property
     def is_lasting(self) -> bool:
-        """True for a standing bid or an override. Any other bid acts once."""
-        return self.is_override or (self.running.state.active and not self.want.is_restored)
+        """True for a standing or a borrowing bid. Any other bid acts once."""
+        return self.is_borrowing or (self.running.state.active and not self.want.is_restored)
 
     @property
     def is_else(self) -> bool:
@@ -130,7 +130,7 @@ class Bid:
     # -- transitions -----------------------------------------------------------------------------------------------
 
     def place(self, *, is_enforced: bool) -> list[Bid]:
-        """Replace the rule's own bids that this bid undoes, and return the overrides that end as a result.
+        """Replace the rule's own bids that this bid undoes, and return the borrowing bids that end as a result.
 
         A hold that `is_enforced` by the device's agent needs no turn.
         """
@@ -139,10 +139,10 @@ class Bid:
             if (before := self.running.state.wants.get(part.path)) is None:
                 continue
             old = Bid(self.running, part, before)
-            ends_override = self.want.is_restored and not before.is_restored and part.path in self.rule.restored_outputs
-            if ends_override and not before.is_waiting:
+            gives_back = self.want.is_restored and not before.is_restored and part.path in self.rule.restored_outputs
+            if gives_back and not before.is_waiting:
                 ended.append(old)
-            if ends_override or (before.time != self.want.time and old.conflicts_with(self)):
+            if gives_back or (before.time != self.want.time and old.conflicts_with(self)):
                 old.drop()
         self.running.state.wants[self.write.path] = self.want
         if is_enforced:
@@ -187,7 +187,7 @@ class Bid:
         self._update(is_done=is_carried_out)
 
     def give_way(self, now: datetime) -> None:
-        """End the bid in favour of a newer one. A standing bid or an override keeps its place in the order."""
+        """End the bid in favour of a newer one. A standing or a borrowing bid keeps its place in the order."""
         if self.is_lasting:
             self._update(is_waiting=False, postponed=None, replaced=now, after=self.want.after or ())
         else:

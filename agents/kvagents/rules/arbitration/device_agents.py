@@ -65,7 +65,7 @@ class DeviceAgents:
         self._hidden[Path(path[len(COMMANDS) + 2 :])] = {decision.choice for decision in decisions if decision.choice}
 
     def known_choices(self, command: Path) -> tuple[str, ...]:
-        """Return the IDs of the choices that a new wish overrides."""
+        """Return the IDs of the choices that a new wish overrules."""
         return tuple(sorted({*self.choices(command), *self._hidden.pop(command, ())}))
 
     def __contains__(self, command: Any) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import datetime
 
-from kvagents.rules.arbitration import bids, debts, overrides
+from kvagents.rules.arbitration import bids, borrowing, debts
 from kvagents.rules.engine import delays, edges, footprints, places
 from kvagents.rules.engine.branches import choose_case
 from kvagents.rules.engine.repeats import stop_repeating
@@ -85,7 +85,7 @@ def _drop_outputs(running: Running, facts: Facts) -> None:
     footprint = running.state.footprint
     running.run.drop_undo_values({footprint[path].command for path in footprint.keys() - kept.keys()})
     footprints.on_edit(running, kept, facts)
-    overrides.on_edit(running, kept)
+    borrowing.on_edit(running, kept)
 
 
 def _writes_kept(running: Running) -> dict[Path, Write]:

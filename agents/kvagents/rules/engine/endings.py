@@ -54,7 +54,7 @@ def ends_of(state: State) -> dict[Path, Setting]:
     for path, setting in (state.footprint | state.endings).items():
         if setting.end is None or setting.protects or setting.command.is_below(TRIED):
             continue
-        end = state.restore_values.get(path) if setting.is_override else setting.end
+        end = state.restore_values.get(path) if setting.is_borrowed else setting.end
         if end is not None and end != setting.value:
             ends[path] = replace(setting, end=end)
     return ends

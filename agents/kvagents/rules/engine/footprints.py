@@ -59,7 +59,7 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
             setting.value = state.wants[path].value
         write = later.get(path)
         setting.is_temporary = write is not None
-        setting.is_override = write is not None and isinstance(write.value, Earlier)
+        setting.is_borrowed = write is not None and isinstance(write.value, Earlier)
         setting.end = None if write is None else end_of(write)
     for path in later.keys() - state.footprint.keys() - state.endings.keys():
         write = later[path]
@@ -86,8 +86,8 @@ def _regulated_endings(running: Running) -> dict[Path, Setting]:
 def _ending(running: Running, write: Write, value: Any, end: Any) -> Setting:
     began = running.state.runs[0].time if running.state.runs else running.state.since
     assert began is not None
-    is_override = isinstance(write.value, Earlier)
-    return Setting(write.command, write.device, value, began, "", is_temporary=True, end=end, is_override=is_override)
+    is_borrowed = isinstance(write.value, Earlier)
+    return Setting(write.command, write.device, value, began, "", is_temporary=True, end=end, is_borrowed=is_borrowed)
 
 
 def on_retired(state: State, ends: Mapping[Path, Setting]) -> None:
@@ -124,7 +124,7 @@ def _rest(running: Running, write: Write, value: Any) -> Any:
         return None
     if not (is_number(setting.end) and is_number(value)):
         return "off" if setting.end == "off" else None
-    return setting.end if setting.is_override or setting.end < value else None
+    return setting.end if setting.is_borrowed or setting.end < value else None
 
 
 def _gives_back(running: Running, write: Write) -> bool:
@@ -183,12 +183,12 @@ def on_edit(running: Running, kept: Container[Path], facts: Facts) -> None:
 
 
 def take_dropped(running: Running) -> dict[Path, Setting]:
-    """Remove and return the settings that the rule has given up. An override ends with its present base value."""
+    """Remove and return the settings that the rule has given up. A borrowed one ends with its present base value."""
     state = running.state
     dropped = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
     for path, setting in dropped.items():
         del state.footprint[path]
-        if setting.is_override and setting.end is not None:
+        if setting.is_borrowed and setting.end is not None:
             setting.end = state.restore_values.get(path, setting.end)
     return dropped
 

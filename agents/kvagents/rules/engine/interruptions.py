@@ -20,7 +20,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework import shown
-from kvagents.rules.arbitration import bids, overrides
+from kvagents.rules.arbitration import bids, borrowing
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import footprints
 from kvagents.rules.engine.executor import Executor
@@ -159,12 +159,12 @@ class Interruptions:
     # -- the outputs -----------------------------------------------------------------------------------------------
 
     def before_evaluation(self, running: Running, now: datetime) -> Dropped:
-        """Return the outputs that a resumed rule has dropped, and note the base values of its new overrides."""
+        """Return the outputs that a resumed rule has dropped, and note the base values of those it newly borrows."""
         state = running.state
         dropped = footprints.take_dropped(running)
         bids.keep_only(state, state.wants.keys() - dropped.keys())
         if state.is_edited and running.is_in_force:
-            overrides.before_catching_up(running, lambda write: self._outputs.base_value(running, write, now))
+            borrowing.before_catching_up(running, lambda write: self._outputs.base_value(running, write, now))
         return dropped
 
     def release(self, running: Running, dropped: Dropped, now: datetime) -> None:

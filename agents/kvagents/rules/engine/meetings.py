@@ -14,7 +14,7 @@ from datetime import datetime
 
 from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvagents.framework.toolbox.inbox import entry_of
-from kvagents.rules.arbitration import overrides
+from kvagents.rules.arbitration import borrowing
 from kvagents.rules.model.current_run import QUESTION
 from kvagents.rules.model.footprint import is_level
 from kvagents.rules.model.running import Running
@@ -34,8 +34,8 @@ def continues_from(rule: Rule, own: State, other: State, started: datetime) -> b
     if not _has_run_unseen(own, other):
         is_first_run = rule.is_state and own.since is None and other.active
         return ran_at < started or is_first_run or question_of(other) is not None
-    has_restored_override = not own.active and other.active and bool(overrides.hidden_values(own, other))
-    return ran_at < started and has_restored_override
+    has_given_back = not own.active and other.active and bool(borrowing.hidden_values(own, other))
+    return ran_at < started and has_given_back
 
 
 def _has_run_unseen(state: State, other: State) -> bool:
@@ -81,7 +81,7 @@ def take_facts(running: Running, other: State, started: datetime) -> bool:
     """Correct a rule's own state by the `other` host's facts. Return True if that host's last run must be undone."""
     if running.unsure_until is not None:
         running.activation.merge(other, started)
-    overrides.merge(running, other)
+    borrowing.merge(running, other)
     running.on_merge()
     return running.run.merge(other, question_of(other) or _answered_question(running.state, other))
 

@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
-from kvagents.rules.arbitration import bids, overrides
+from kvagents.rules.arbitration import bids, borrowing
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import asking, footprints
 from kvagents.rules.engine.acts import Act, Acts
@@ -139,7 +139,7 @@ class Steps:
     def remember(self, running: Running, now: datetime) -> None:
         """Note the values that ``restore`` puts back."""
         outputs = self._outputs
-        overrides.before_do(running, lambda write: outputs.base_value(running, write, now), outputs.device_agents)
+        borrowing.before_do(running, lambda write: outputs.base_value(running, write, now), outputs.device_agents)
 
     def advance(self, running: Running, now: datetime) -> None:
         """Take the steps that are due."""

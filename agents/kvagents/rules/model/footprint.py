@@ -19,7 +19,7 @@ from kvagents.rules.model.stored import Correction, as_time
 from kvagents.rules.parsing.rule import Rule, Write
 from kvnode.core.path import Path
 
-_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_override", "dropped": "is_dropped", "runs": "needs_owner"}
+_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_borrowed", "dropped": "is_dropped", "runs": "needs_owner"}
 _HOLD: Final = "hold "
 
 
@@ -44,7 +44,7 @@ class Setting:
     """True if a later step or ``else`` would set the output again."""
     end: Any = None
     """The value that would end the setting now. None for an unknown value, and for a value that would move a door."""
-    is_override: bool = False
+    is_borrowed: bool = False
     """True if that value comes from ``restore``, and so may change until then."""
     undone: Undone | None = None
     """The value to set again if the run goes on."""

@@ -228,17 +228,17 @@ class Running:
         """Return True during the suspension after a loop."""
         return self.state.suspended_until is not None and self.state.suspended_until > now
 
-    def overrides(self, path: Path) -> bool:
+    def has_borrowed(self, path: Path) -> bool:
         """Return True if the rule has yet to restore an output."""
         if path not in self.rule.restored_outputs or path not in self.state.restore_values:
             return False
         return path in restored_by((*self.run.steps, *(self.rule.otherwise if self.state.active else ())))
 
     def knows_base_value(self, path: Path) -> bool:
-        """Return True if the rule knows the base value of an output, because the rule overrides or holds the output."""
+        """Return True if the rule knows the base value of an output, because it has borrowed or holds the output."""
         if self.rule.is_safety and self.state.active:
             return path in self.state.restore_values
-        return self.overrides(path)
+        return self.has_borrowed(path)
 
     @property
     def last_do(self) -> TracedRun | None:

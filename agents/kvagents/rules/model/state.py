@@ -371,7 +371,7 @@ class State:
 
     # Changed by the module that each docstring names.
     restore_values: dict[Path, Any] = field(default_factory=dict, metadata=stored("earlier", VALUES, None))
-    """``overrides``: the values that ``restore`` puts back."""
+    """``borrowing``: the values that ``restore`` puts back."""
     debts: dict[Path, Debt] = field(default_factory=dict, metadata=stored("owed", _DEBTS, _times_of_each))
     """``debts``: the last timed value or door's value of each output. Invariant: the rule's text sets each output."""
     shut_doors: set[Path] = field(default_factory=set, metadata=stored("shut", _PATHS, None))

@@ -497,7 +497,7 @@ def test_a_rule_that_another_has_displaced_is_saved_too():
     assert set(house.engine.changed()) == {IT, ROOT / "later"}
 
 
-def test_a_deleted_override_uncovers_the_standing_bid_below_it():
+def test_a_deleted_borrower_uncovers_the_standing_bid_below_it():
     house = Home(
         {"while": "a", "do": {"x": 7}, "else": {"restore": "x"}},
         {"day": {"while": "b", "do": {"x": 21}}},

@@ -244,7 +244,7 @@ def test_the_end_of_a_setting_is_what_else_would_set_now():
     assert (house.state.footprint[X].end, house.state.footprint[X].is_temporary) == (2, True)
 
 
-def test_an_interrupted_override_goes_back_to_the_value_that_another_rule_has_set_meanwhile():
+def test_an_interrupted_borrower_goes_back_to_the_value_that_another_rule_has_set_meanwhile():
     entry = {"when": "key", "do": [{"x": 7}, "30 min", {"restore": "x"}]}
     house = Home(entry, {"day": {"when": "b", "do": {"x": 19}}}, x=21)
     house.press("12:00")

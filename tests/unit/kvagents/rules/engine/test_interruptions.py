@@ -128,7 +128,7 @@ def test_an_edit_does_not_overrule_a_person():
     assert (house.did(), house.state.wants[home("y")].value) == (["12:02 x=2"], 2)
 
 
-def test_a_dropped_override_goes_back_to_its_base_value():
+def test_a_dropped_borrowed_output_goes_back_to_its_base_value():
     house = Home({"while": "a", "do": {"x": 7}, "else": {"restore": "x"}}, a=True, x=21, y=19)
     house.edit("12:01", {"while": "a", "do": {"y": 7}, "else": {"restore": "y"}})
     assert sorted(house.did()) == ["12:01 x=21", "12:01 y=7"]

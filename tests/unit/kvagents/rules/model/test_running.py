@@ -139,7 +139,7 @@ def test_a_rule_knows_its_writes_under_each_of_its_names():
 
 def test_a_rule_knows_a_base_value_while_it_has_yet_to_restore_it_or_holds_it():
     safety = {"while": "a", "level": "safety", "do": {"x": 1}}
-    for entry, is_active, values, overrides, knows in [
+    for entry, is_active, values, has_borrowed, knows in [
         (STATE_RULE, True, {X: 0}, True, True),
         (STATE_RULE, False, {X: 0}, False, False),
         (STATE_RULE, True, {}, False, False),
@@ -148,7 +148,7 @@ def test_a_rule_knows_a_base_value_while_it_has_yet_to_restore_it_or_holds_it():
         (safety, False, {X: 0}, False, False),
     ]:
         running = running_of(entry, State(active=is_active, restore_values=values))
-        assert (running.overrides(X), running.knows_base_value(X)) == (overrides, knows)
+        assert (running.has_borrowed(X), running.knows_base_value(X)) == (has_borrowed, knows)
 
 
 def test_events_count_for_an_until_from_the_trigger_and_not_from_a_repetition():

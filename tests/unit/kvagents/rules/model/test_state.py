@@ -91,7 +91,7 @@ FORMS = [
     setting({}),
     setting({"runs": True}, needs_owner=True),
     setting({"temporary": True, "end": False}, is_temporary=True, end=False),
-    setting({"borrowed": True}, is_override=True),
+    setting({"borrowed": True}, is_borrowed=True),
     setting({"dropped": True}, is_dropped=True),
     setting({"undone": {"value": 7, "time": ONE}}, undone=Undone(7, ONE)),
     run({}),

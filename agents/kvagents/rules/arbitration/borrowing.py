@@ -1,4 +1,4 @@
-"""Keeps the base values that ``restore`` gives back at the end of an override; see ``arbiter``. Pure."""
+"""Keeps the base values that ``restore`` gives back after a rule has borrowed an output; see ``arbiter``. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kvagents.rules.parsing.rule import Earlier, Write, restored_by
 from kvnode.core.path import Path
 
 BaseValue = Callable[[Write], Any]
-"""Returns the value that an output would have without overrides, holds and safety rules."""
+"""Returns the value that an output would have without borrowed values, holds and safety rules."""
 
 
 def before_do(running: Running, base_value: BaseValue, enforced: Container[Path]) -> None:
@@ -40,8 +40,8 @@ def rebase(running: Running, path: Path, value: Any) -> None:
 def on_edit(running: Running, kept: Container[Path]) -> None:
     """If an edit has added ``restore`` for one of the `kept` outputs, give back the end of the former text."""
     for path, setting in running.state.footprint.items():
-        is_new_override = path in running.rule.restored_outputs and not setting.is_override
-        if path in kept and is_new_override and setting.end is not None:
+        is_newly_borrowed = path in running.rule.restored_outputs and not setting.is_borrowed
+        if path in kept and is_newly_borrowed and setting.end is not None:
             running.state.restore_values[path] = setting.end
 
 
@@ -63,12 +63,12 @@ def merge(running: Running, other: State) -> None:
 
 
 def hidden_values(own: State, other: State) -> dict[Path, Any]:
-    """Return the `other` host's base values, where this host has mistaken the override itself for the base value."""
+    """Return the `other` host's base values, where this host has mistaken the borrower's value for the base value."""
     values = {}
     for path, value in other.restore_values.items():
-        override = other.wants.get(path)
-        if override is None or override.is_restored:
+        want = other.wants.get(path)
+        if want is None or want.is_restored:
             continue
-        if path in own.restore_values and own.restore_values[path] in (None, override.value):
+        if path in own.restore_values and own.restore_values[path] in (None, want.value):
             values[path] = value
     return values
