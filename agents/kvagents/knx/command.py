@@ -210,9 +210,11 @@ async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint
 
 
 def _project_password(file: str, password_file: str | None) -> str | None:
+    from kvagents.knx.ets_folder import is_unzipped
+
     if password_file is None:
         return None
-    if not is_zipfile(file):
+    if not is_zipfile(file) and not is_unzipped(FilePath(file)):
         applies_only("--password-file", when="to an ETS project")
     try:
         return decode_export(FilePath(password_file).read_bytes()).text.rstrip("\r\n")
@@ -256,7 +258,7 @@ async def _scan(console: Console) -> Rows:
         "kv knx import house.knxproj house --src home.set --setpoints 'Consigne*'",
     ),
 )
-@click.argument("file", type=click.Path(dir_okay=False))
+@click.argument("file", type=click.Path())
 @click.argument("agent")
 @click.option("--src", type=PathParam(), help="Read commands below this path.")
 @click.option(
@@ -280,7 +282,8 @@ async def _import(
     into: FilePath | None,
 ) -> None:
     """Write entries for the agent AGENT from an ETS project, or from its group addresses exported as CSV or XML.
-    Importing again only writes what has changed, and keeps what you added.
+    FILE may also be the folder of an unzipped project. Importing again only writes what has changed, and keeps what
+    you added.
     """
     from kvagents.knx.config import DEVICES
     from kvagents.knx.ets import EtsError, read_groups

@@ -1,4 +1,4 @@
-"""Reads group addresses from an ETS project (``.knxproj``) or its CSV or XML export.
+"""Reads group addresses from an ETS project (``.knxproj``, also unzipped) or its CSV or XML export.
 
 Exports have only names and types. A project also has functions, rooms and communication objects.
 """
@@ -14,6 +14,7 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvagents.knx.datapoints import address_number, type_number
+from kvagents.knx.ets_folder import UnusableFolder, is_unzipped, zipped_again
 from kvagents.knx.ets_group import Function, Group, Linked
 from kvagents.knx.ets_house import with_states
 from kvagents.knx.ets_purpose import USUAL_SUBTYPES
@@ -39,14 +40,16 @@ def read_groups(path: FilePath, password: str | None) -> list[Group]:
     try:
         if path.stat().st_size > MAX_BYTES:
             raise EtsError(f"the file is larger than {MAX_BYTES >> 20} MiB")
+        if is_unzipped(path):
+            with zipped_again(path) as archive:
+                return _project(archive, password)
         with path.open("rb") as file:
             head = file.read(4)
-        groups = _project(path, password) if head == b"PK\x03\x04" else read_export(path.read_bytes())
+        return _project(path, password) if head == b"PK\x03\x04" else read_export(path.read_bytes())
     except OSError as error:
         raise EtsError(f"{path}: {(error.strerror or str(error)).lower()}") from None
-    except EtsError as error:
+    except (EtsError, UnusableFolder) as error:
         raise EtsError(f"{path}: {error}") from None
-    return groups
 
 
 def read_export(data: bytes) -> list[Group]:

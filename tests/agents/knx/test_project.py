@@ -58,6 +58,7 @@ HOUSE = f"""<?xml version="1.0" encoding="utf-8"?>
 
 def project(path: FilePath, house: str = HOUSE) -> FilePath:
     files = {"knx_master.xml": MASTER, "P-0001.signature": "", "P-0001/project.xml": ABOUT, "P-0001/0.xml": house}
+    files["M-0001/Hardware.xml"] = f"<KNX {NAMESPACE} />"
     with zipfile.ZipFile(path, "w") as archive:
         for name, text in files.items():
             archive.writestr(name, text)
