@@ -49,7 +49,7 @@ def _is_steady(output: Demands, looks: Sequence[Look]) -> bool:
     faults = [*output.route.faults, *(fault for wired in output.rules for fault in wired.route.faults)]
     if any(fault.begin <= end and begin <= fault.end and not _is_covered(output, fault, begin) for fault in faults):
         return False
-    if output.may_be_on_trial(0, end):  # what the old controller has left is nobody's choice, and stays
+    if output.may_be_on_trial(0, end):  # what the old controller has left is not a manual change, and stays
         return False
     if any(_may_concern(output, error) for error in looks[-1].errors.values()):
         return False
@@ -91,7 +91,7 @@ def _accounted_values(output: Demands, looks: Sequence[Look]) -> list[Any]:
         values = [hold.value for hold in output.possible_holds(last.time)]
         return values if all(_is_allowed(output.channel, value) for value in values) else []
     if decider == "person":
-        return _chosen_values(output, last.time)
+        return _manual_values(output, last.time)
     if decider == "rules" and _have_runs_ended(output, looks[0].time):
         return [False]
     has_other_rules = len(output.states) + len(output.locks) < len(output.rules)
@@ -126,7 +126,7 @@ def _have_runs_ended(output: Demands, time: float) -> bool:
     return not is_by_person and not has_wrong_clock and latest + wired.rule.seconds < time
 
 
-def _chosen_values(output: Demands, time: float) -> list[Any]:
+def _manual_values(output: Demands, time: float) -> list[Any]:
     """Return the last value that a person has seen confirmed, and all that may have replaced it."""
     commands = [command for command in output.commands if command.time <= time]
     confirmed = [command for command in commands if command.form == "set" and is_confirmed(output, command)]

@@ -148,7 +148,7 @@ class Demands:
         return any(True in lock.levels(time) for lock in self.locks)
 
     def may_stay_locked(self, since: float, time: float) -> bool:
-        """Return True if the rule of a leak may have ended between these times. Its value then counts as a choice."""
+        """Return True if a leak's rule may have ended between these times. Its value then counts as a manual change."""
         leaks = (lock for lock in self.locks if "leak" in lock.sensor.path)
         ends = (lock.route.deadline(edge.time) for lock in leaks for edge in lock.edges(time) if not edge.value)
         return any(end >= since for end in ends)
@@ -156,17 +156,19 @@ class Demands:
     # -- people ----------------------------------------------------------------------------------------------------
 
     def touched_until(self, time: float, but: Command | None = None) -> float:
-        """Return when the rules have surely heard of all choices up to a time, and of all that looks like one."""
+        """Return when the rules have surely heard of all manual changes up to a time, and of their lookalikes."""
         commands = [command for command in self.commands if command.time <= time and command is not but]
         times = [self.route_of(command).deadline(command.time) for command in commands]
         times += [self.deadline(command.time) for command in commands]
         times += [
-            self.deadline(move.time) for move in self.main.moves[1:] if move.time <= time and self._is_choice(move)
+            self.deadline(move.time)
+            for move in self.main.moves[1:]
+            if move.time <= time and self._is_manual_change(move)
         ]
         times += [self.deadline(lost) for lost, host in self.journal.cards if lost <= time and host in self.hosts]
         return max(times, default=-math.inf)
 
-    def _is_choice(self, move: Move) -> bool:
+    def _is_manual_change(self, move: Move) -> bool:
         if move.cause != "power":
             return move.cause in ("hand", "group")
         return self.main.at(move.time - 0.001) != move.value and not self.is_seen_cut(move.time)
@@ -244,7 +246,7 @@ class Demands:
         return bool(presses) and wired.route.deadline(wired.route.deadline(presses[-1]) + wired.rule.seconds) <= time
 
     def _rules_have_last_word(self, time: float) -> bool:
-        """Return True if a rule has surely acted since the last choice, or the last person has let go."""
+        """Return True if a rule has surely acted since the last manual change, or the last person has let go."""
         edges = [edge.time for wired in self.rules for edge in self._noticed_edges(wired, time)]
         edges = [edge for edge in edges if not self.may_be_on_trial(edge, time)]
         touched = self.touched_until(time)

@@ -85,7 +85,7 @@ def _is_kept(state: PointState) -> bool:
     decision = state.decision or Decision()
     if decision.hold or decision.safety:
         return True
-    if state.command is None or not state.command.value or decision.choice:
+    if state.command is None or not state.command.value or decision.manual_change_id:
         return False
     mark = Mark.of(state.command.author)
     return mark.intent is Intent.WISH and ENDED not in mark.after

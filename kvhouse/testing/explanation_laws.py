@@ -143,7 +143,7 @@ class _History:
     def true_of(self, told: Told, host: str) -> set[str]:
         """Return the causes that an explanation may name at a host, which may be cut off from the device's agent."""
         if told.cause == "choice":
-            return {"choice"} if self._was_chosen(told) else {"no such choice"}
+            return {"choice"} if self._was_set_manually(told) else {"no such choice"}
         since = self._last_seen_otherwise(told, host)
         true = set()
         for move in self._moves:
@@ -272,10 +272,10 @@ class _History:
             true.add("fail-safe in a trial")
         return true
 
-    def _was_chosen(self, told: Told) -> bool:
+    def _was_set_manually(self, told: Told) -> bool:
         """Return True if a person has chosen a value, and has not surely chosen another one since.
 
-        The value that a safety rule leaves behind counts as a choice of that rule.
+        The value that a safety rule leaves behind counts as a manual change of that rule.
         """
         output = self._output
         if told.author.startswith("rules/") and not told.value:

@@ -43,7 +43,7 @@ _WORDINGS: Final = {
 
 
 def told_by_why(house: House, points: Points, readings: Mapping[Path, Reading], now: datetime) -> Iterator[Told]:
-    """Yield the answer of ``kv why`` for each fresh output, with the person's choice and the overruled command."""
+    """Yield the answer of ``kv why`` for each fresh output, with the manual change and the overruled command."""
     for text in house.channels:
         state = _state_of(Path.parse(text), points, readings, now)
         if state is None or state.reading is None or not state.verdict.is_fresh:

@@ -144,7 +144,7 @@ def _decider(source: Source | None, readings: Mapping[Path, Reading]) -> str | N
         return "safety"
     if decision.hold is not None:
         return "hold"
-    return "person" if decision.is_chosen(source.set) else "rules"
+    return "person" if decision.is_manual(source.set) else "rules"
 
 
 def _is_ended_rule(path: Path, state: Any) -> bool:

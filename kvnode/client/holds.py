@@ -93,7 +93,7 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
     result = (await outcomes(client, points, {path: written.dot}, wait_s))[path]
     if result.outcome is Outcome.OVERRULED:  # a rule's wish follows a release at once, and replaces its outcome
         decision = (await read_point(client, path)).decision
-        if decision is not None and not decision.choice:
+        if decision is not None and not decision.manual_change_id:
             return Result(Outcome.DONE)
     return result
 

@@ -324,7 +324,7 @@ async def read_point(client: Entries, path: Path) -> PointState:
 def as_reported(result: Result | None, command: Reading | None, reading: Reading | None) -> Result | None:
     """Return the outcome of a command, but ``done`` for a rule's wish that has given way to the same value.
 
-    The record calls such a wish overruled, since the person's choice stays in force.
+    The record calls such a wish overruled, since the manual change stays in force.
     """
     if result is None or command is None:
         return result

@@ -180,9 +180,9 @@ def decision_row(state: PointState) -> dict[str, Any]:
     from kvnode.model.holds import SafetyHold
 
     decision, safety = state.decision, state.safety
-    if decision is None or (decision.safety is None and not decision.is_chosen(state.point.command)):
+    if decision is None or (decision.safety is None and not decision.is_manual(state.point.command)):
         return {}
-    if decision.safety is None and decision.hold is None and _has_lost_choice(state, decision):
+    if decision.safety is None and decision.hold is None and _has_lost_manual_change(state, decision):
         return {}
     if decision.safety is not None:
         held = safety and SafetyHold.from_entry(safety.path, safety.value)
@@ -202,7 +202,7 @@ def decision_row(state: PointState) -> dict[str, Any]:
     return row
 
 
-def _has_lost_choice(state: PointState, decision: Decision) -> bool:
+def _has_lost_manual_change(state: PointState, decision: Decision) -> bool:
     """Return True if the value to go back to is no longer the one that a person chose, as after a fail-safe value."""
     from kvnode.model.causes import FAIL_SAFES, Attribution, Reason
     from kvnode.model.outcomes import unmarked

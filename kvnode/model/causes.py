@@ -186,8 +186,8 @@ def _without_recorded_cause(
         return _of_command(value, command, result)
     if decision.safety is not None:
         return Attribution(Reason.SAFETY, value, by=decision.safety) if decision.sent == value else UNKNOWN
-    is_chosen = decision.choice is not None and not decision.replaced and decision.goal == value
-    if is_chosen and decision.by == DEVICE:
+    is_manual = decision.manual_change_id is not None and not decision.replaced and decision.goal == value
+    if is_manual and decision.by == DEVICE:
         return Attribution(Reason.DEVICE, value, decision.since)
     has_asked_otherwise = command is not None and unmarked(command.author) == decision.by and command.value != value
     cause = _of_command(value, command, result)
@@ -196,7 +196,7 @@ def _without_recorded_cause(
     is_on_its_way = not isinstance(value, bool | str) and decision.by != DEVICE
     if is_on_its_way and command is not None and command.value == decision.sent:
         return _of_command(decision.sent, command, result)
-    if is_chosen and not has_asked_otherwise:  # through a group or another part
+    if is_manual and not has_asked_otherwise:  # through a group or another part
         return Attribution(Reason.COMMAND, value, decision.since, decision.by or "")
     return UNKNOWN
 

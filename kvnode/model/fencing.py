@@ -1,7 +1,7 @@
 """Separates an agent's decisions from the facts that it reports. Pure.
 
 During a split, two hosts can both run an agent. When they meet, the facts of both count: readings, and a person's
-commands, choices and holds. The decisions of the instance that steps down are void.
+commands, manual changes and holds. The decisions of the instance that steps down are void.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
 A mark follows a command's author, so programs that do not know it see an ordinary command::
 
-    rules/house.bath [wish after 5f0c21d9]     stands until a person makes a choice that it does not name
-    kv [hold 7200]                             a choice that also overrules rules and controllers for two hours
-    job/backup [program]                       not a person's choice, so it gives way to a hold
+    rules/house.bath [wish after 5f0c21d9]     stands until a person makes a manual change that it does not name
+    kv [hold 7200]                             a manual change that also overrules rules and controllers for two hours
+    job/backup [program]                       not a manual change, so it gives way to a hold
     kv [release]                               back to the rules
     pid/house [rest 0]                         the value for the output once this writer is gone
     heat/house [guard 3fa2c1]                  no hold may replace this lease at the command path with that checksum
@@ -36,18 +36,18 @@ MAX_HOLD_S: Final = 366 * 86_400
 MANUAL: Final = "manual"
 """The key of a record that announces the manual mode of a controller."""
 DEVICE: Final = "device"
-"""The author of a choice that was made at the device, as with a wall switch."""
+"""The author of a manual change that was made at the device, as with a wall switch."""
 
 LAPSE: Final = "lapse"
-"""A wish names this beside its choices if a rule that has lost its inputs may replace it when they are back."""
+"""A wish names this beside its manual changes if a rule that has lost its inputs may replace it when they are back."""
 ENDED: Final = "ended"
-"""A wish names this beside its choices when no rule backs it any more. The device then stays as it is."""
+"""A wish names this beside its manual changes when no rule backs it any more. The device then stays as it is."""
 RESTORES: Final = "restores"
-"""A wish names this beside its choices if it undoes what its rule has borrowed."""
+"""A wish names this beside its manual changes if it undoes what its rule has borrowed."""
 MID_RUN: Final = "midrun"
-"""A wish names this beside its choices if it switches on for a part of a sequence. Only its rule may resume that."""
+"""A wish names this beside its manual changes if it switches on for part of a sequence. Only its rule may resume it."""
 RENEWS: Final = "renews"
-"""A wish names this beside its choices if it only renews a value for an output with ``renew_within``."""
+"""A wish names this beside its manual changes if it only renews a value for an output with ``renew_within``."""
 RELEASED: Final = " [release]"
 """A controller that deletes its lease with this mark will not be back, so the rest value applies at once."""
 _REST: Final = re.compile(r" \[rest ([^][]+)\]")
@@ -65,7 +65,7 @@ class Intent(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A write's intent. `after` has the choices that a wish knows of, and `hold_s` the length of a hand hold."""
+    """A write's intent. `after` has the manual changes that a wish knows of, and `hold_s` the length of a hand hold."""
 
     intent: Intent = Intent.COMMAND
     after: tuple[str, ...] = ()
@@ -166,7 +166,7 @@ class SafetyHold:
     then: Mapping[Path, Any] = field(default_factory=dict, compare=False)
     """The values that the rule's ``else`` will give to the parts of the device, by command path. None is unknown."""
     stays: bool = field(default=False, compare=False)
-    """True if the value stays when the hold ends, like a person's choice, because the danger may remain."""
+    """True if the value stays when the hold ends, like a manual change, because the danger may remain."""
 
     @property
     def path(self) -> Path:
@@ -238,11 +238,11 @@ class SafetyHolds:
 class Decision:
     """The part of an output's record below ``@.commands`` that says who decides. Unknown values are None."""
 
-    choice: str | None = None
-    """The ID of the person's choice that is in force. None while the rules decide."""
+    manual_change_id: str | None = None
+    """The ID of the manual change that is in force. None while the rules decide."""
     by: str | None = None
     since: datetime | None = None
-    """When a person last decided. It stays when the choice has ended, so that two hosts can tell which is newer."""
+    """When a person last decided. It outlasts the manual change, so that two hosts can tell which is newer."""
     hold: float | None = None
     """The seconds that were left of a hand hold when the record was written."""
     until: datetime | None = None
@@ -255,7 +255,7 @@ class Decision:
     found: Any = None
     """The last value written to the device, and the last one that it reported."""
     via: Path | None = None
-    """The command path of the safety hold, or else of the choice, if that is at another part of the device."""
+    """The command path of the safety hold, or else of the manual change, if that is at another part of the device."""
     outdated: str | None = None
     """Set once a newer wish for another part has contradicted this part's. It is the ID of the write at that time."""
     busy: bool = False
@@ -273,7 +273,7 @@ class Decision:
     unexplained: bool = False
     """True if the value was `lost` while only the device was out of reach, so that a person may have changed it."""
     replaced: list[Path] | None = None
-    """The command paths of the parts that a program's command has set since the choice. It still bars older wishes."""
+    """The command paths of the parts that a program has set since the manual change, which still bars older wishes."""
     afterwards: Any = None
     """During a safety hold, the value that the part would have if the hold ended now."""
     cause: dict[str, Any] | None = None
@@ -287,7 +287,7 @@ class Decision:
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
-        record: dict[str, Any] = {"choice": None}
+        record: dict[str, Any] = {_MANUAL_CHANGE_KEY: None}
         for key, value in zip(_KEYS, _values_of(self), strict=True):
             if value is not None and (value or key not in _FLAGS):
                 record[key] = value
@@ -296,25 +296,29 @@ class Decision:
     @classmethod
     def from_record(cls, record: Any) -> Self | None:
         """Parse a record. Return None if it is that of an action, or of an agent that knows no holds."""
-        if not isinstance(record, dict) or "choice" not in record:
+        if not isinstance(record, dict) or _MANUAL_CHANGE_KEY not in record:
             return None
         known: dict[str, Any] = {key: one for key, one in record.items() if isinstance(one, _TYPES.get(key, ()))}
-        return cls(**known)
+        manual_change_id = known.pop(_MANUAL_CHANGE_KEY, None)
+        return cls(manual_change_id, **known)
 
-    def is_chosen(self, src: Path | None) -> bool:
+    def is_manual(self, src: Path | None) -> bool:
         """Return True if a person has had the last word at the part with this command path."""
-        return self.choice is not None and src not in (self.replaced or ())
+        return self.manual_change_id is not None and src not in (self.replaced or ())
 
     def admits(self, after: Collection[str]) -> bool:
-        """Return True if a wish that names these choices is to be carried out, safety holds aside."""
-        return self.hold is None and (self.choice is None or self.choice in after)
+        """Return True if a wish that names these manual changes is to be carried out, safety holds aside."""
+        return self.hold is None and (self.manual_change_id is None or self.manual_change_id in after)
 
 
-_KEYS: Final = tuple(key.name for key in fields(Decision))
-_values_of: Final = attrgetter(*_KEYS)
+_MANUAL_CHANGE_KEY: Final = "choice"
+"""The stored key of ``Decision.manual_change_id``. Each other field is stored under its own name."""
+_FIELDS: Final = tuple(field.name for field in fields(Decision))
+_KEYS: Final = tuple(_MANUAL_CHANGE_KEY if name == "manual_change_id" else name for name in _FIELDS)
+_values_of: Final = attrgetter(*_FIELDS)
 _FLAGS: Final = ("busy", "fail_safe", "safety_due", "unexplained", "stays")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
-    **dict.fromkeys(("choice", "by", "safety", "outdated", "lost"), str),
+    **dict.fromkeys((_MANUAL_CHANGE_KEY, "by", "safety", "outdated", "lost"), str),
     **dict.fromkeys(("since", "until"), datetime),
     **dict.fromkeys(("goal", "sent", "found", "afterwards", "rest"), object),
     **dict.fromkeys(_FLAGS, bool),

@@ -90,14 +90,14 @@ def test_a_value_that_no_command_has_caused_is_a_report(kv: Kv, fake: FakeClient
 
 
 def recorded(fake: FakeClient, **record: Any) -> None:
-    """The lamp is on, although the last command of `kv` was false, and that choice is in force."""
+    """The lamp is on, although the last command of `kv` was false, and that manual change is in force."""
     tree(fake, "kv")
     fake.put(msgspec.structs.replace(reading(f"{LAMP}.set", False), author="kv"))
-    choice = {"choice": "1", "by": "kv", "since": TIME, "goal": True, "sent": True, "fail_safe": True}
-    fake.put(reading(f"@.commands.knx.house.{LAMP}.set", choice | record))
+    manual_change = {"choice": "1", "by": "kv", "since": TIME, "goal": True, "sent": True, "fail_safe": True}
+    fake.put(reading(f"@.commands.knx.house.{LAMP}.set", manual_change | record))
 
 
-def test_a_fail_safe_value_is_not_a_persons_choice(kv: Kv, fake: FakeClient) -> None:
+def test_a_fail_safe_value_is_not_a_manual_change(kv: Kv, fake: FakeClient) -> None:
     recorded(fake, cause={"reason": "fail_safe_stop", "value": True, "time": TIME})
     out = kv("why", LAMP).out
     assert re.match(r"home.hall.lamp = true: it took its fail-safe value at .*, because its agent stopped", out)

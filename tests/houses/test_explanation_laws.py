@@ -135,7 +135,10 @@ def calls_all(reason: Reason):
 OF_WRITE = f"{DRIVING}.attribution.of_write"
 BUGS = {
     "a fail-safe value is a person's": ("a stop", Bug(0, LAW, {OF_WRITE: calls_all(Reason.COMMAND)})),
-    "its choice is still shown": ("a stop", Bug(0, LAW, {"kvnode.client.rows._has_lost_choice": returns(False)})),
+    "its manual change is still shown": (
+        "a stop",
+        Bug(0, LAW, {"kvnode.client.rows._has_lost_manual_change": returns(False)}),
+    ),
     "a write is a wall switch": ("a hold", Bug(0, LAW, {OF_WRITE: calls_all(Reason.DEVICE)})),
     "a wall switch goes unexplained": (
         "a wall switch",

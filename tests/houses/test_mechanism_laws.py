@@ -16,8 +16,10 @@ BUGS = {
     "dimming is a hand on the switch": Bug(
         40, "one_judge_of_hands", {f"{CLASSIFICATION}._follows_another_part": returns(False)}
     ),
-    "the rules ignore the record of choices": Bug(
-        66, "one_judge_of_hands", {"kvagents.rules.arbitration.device_agents.DeviceAgents.chosen_at": returns(None)}
+    "the rules ignore the record of manual changes": Bug(
+        66,
+        "one_judge_of_hands",
+        {"kvagents.rules.arbitration.device_agents.DeviceAgents.manual_change_at": returns(None)},
     ),
     "a blind's travel is a person": Bug(
         0, "own_effects_end_no_hold", {f"{CLASSIFICATION}._on_its_travel": returns(None)}

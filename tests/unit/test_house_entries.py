@@ -143,7 +143,7 @@ def test_the_record_of_an_output():
     last = points().last(P("home.blind"))
     assert (last.dot, last.result.outcome) == ("fake~0:24", "done")
     decision = Decision.from_record(VALUES[P("@.commands.pump.house.home.blind.set")])
-    hand = Decision(choice="d08b1e4d", by="kv", since=at("12:00:04"), hold=7200, until=at("14:00:04"))
+    hand = Decision(manual_change_id="d08b1e4d", by="kv", since=at("12:00:04"), hold=7200, until=at("14:00:04"))
     assert decision == replace(hand, safety="rules/house.storm", goal=55, sent=0, found=0)
 
 
@@ -318,12 +318,12 @@ def test_a_preferred_host_whose_broker_keeps_failing() -> None:
     assert HostHealth.from_value(values[P("@.house.health.cellar")]).programs["broker"].keeps_failing
 
 
-def test_the_verdicts_of_a_host_and_a_choice_that_has_ended() -> None:
+def test_the_verdicts_of_a_host_and_a_manual_change_that_has_ended() -> None:
     values = values_in("host-meetings.jsonl")
     standing = Standing.from_value(values[P("@.hosts.cellar")])
     assert (standing.current["attic"].clock_ahead_s, standing.catching_up) == (1.5, ("garage",))
     decision = Decision.from_record(values[P("@.commands.knx.house.home.lamp.set")])
-    assert (decision.choice, decision.since, standing.started) == (None, at("12:00"), at("12:00"))
+    assert (decision.manual_change_id, decision.since, standing.started) == (None, at("12:00"), at("12:00"))
 
 
 @pytest.mark.anyio

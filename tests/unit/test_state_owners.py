@@ -19,8 +19,8 @@ STATES = {
         [f"{RULES}/{folder}" for folder in ("model", "arbitration", "engine", "runtime", "simulation")],
     ),
     "part": (
-        "DeviceState Choices PartState Delivery Slots Target Presence Reports Travel Watchdog Received RecordVersions "
-        "Losses Outages RepeatTimer Binding Causes",
+        "DeviceState ManualChanges PartState Delivery Slots Target Presence Reports Travel Watchdog Received "
+        "RecordVersions Losses Outages RepeatTimer Binding Causes",
         ["agents/kvagents/framework/driving"],
     ),
 }

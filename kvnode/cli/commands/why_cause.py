@@ -128,7 +128,7 @@ class Cause:
 
 
 def decider(decision: Mapping[str, Any], now: datetime) -> str:
-    """Describe the hold or the choice in force."""
+    """Describe the hold or the manual change in force."""
     who = in_words(decision["who"]) or "an unnamed client"
     value = short_value(decision["value"])
     since = f"  ({age(datetime.fromisoformat(decision['since']), now)})" if "since" in decision else ""

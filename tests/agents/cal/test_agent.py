@@ -196,7 +196,7 @@ async def running_by(clock, tree):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("days", [3, 3650, -3, -20_000])
-async def test_a_wrong_clock_undoes_no_manual_choice_and_withdraws_no_alarm(tree, days):
+async def test_a_wrong_clock_undoes_no_manual_change_and_withdraws_no_alarm(tree, days):
     tree.put(f"{ENTRY}.away", {"match": "holiday*", "dest": "mode", "value": "away", "else": "auto"})
     tree.put(f"{BASE}.source.b", source("DTSTART;VALUE=DATE:20260301", "Holidays"))
     step_s = 0

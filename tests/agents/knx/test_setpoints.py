@@ -100,10 +100,10 @@ class Room:
     async def ask(self, celsius: float, author: str | None = None, wait_s: float = 45) -> tuple[float, str]:
         if author in (SCHEDULE, RESTORE):
             decision = Decision.from_record(self.kv.at("@.commands.knx.t.set"))
-            known_choices = (decision.choice,) if decision and decision.choice else ()
+            known_manual_change_ids = (decision.manual_change_id,) if decision and decision.manual_change_id else ()
             if author == RESTORE:
-                known_choices += (RESTORES,)
-            author = Mark(Intent.WISH, known_choices).on(author)
+                known_manual_change_ids += (RESTORES,)
+            author = Mark(Intent.WISH, known_manual_change_ids).on(author)
         self.kv.put("set", celsius, author=author)
         await anyio.sleep(wait_s)
         return self.thermostat.setpoint, self.outcome

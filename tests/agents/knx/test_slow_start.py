@@ -63,7 +63,7 @@ async def test_presses_are_echoed_for_rules_that_start_later_still(wire, slow_ho
         assert node.sent == [("home.key", True)]
 
 
-async def test_a_wall_switch_counts_as_a_choice(wire, slow_host):
+async def test_a_wall_switch_counts_as_a_manual_change(wire, slow_host):
     node = building(lamp={"kind": "light", "src": "home.lamp.set", "state_address": "3/1/0"})
     async with running(Knx(), node, wait_s=0):
         await slow_host.until_started("knx", 15)

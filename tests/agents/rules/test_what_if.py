@@ -212,10 +212,10 @@ def record(home, **decision):
     home.engine.on_record(Path.parse("@.commands.knx.house.home.hall.lamp.set"), {"choice": None, **decision})
 
 
-@pytest.mark.parametrize(("is_choice", "acts_at"), [(True, "11:00"), (False, "10:10")])
-def test_a_change_at_the_device_is_a_hand_if_its_agent_says_so(is_choice, acts_at):
+@pytest.mark.parametrize(("is_manual_change", "acts_at"), [(True, "11:00"), (False, "10:10")])
+def test_a_change_at_the_device_is_a_hand_if_its_agent_says_so(is_manual_change, acts_at):
     home = lamp_with_hands()
-    if is_choice:
+    if is_manual_change:
         record(home, choice="c1", by="device", since=at("10:00"))
     home.advance(at("10:10"))
     home.tell(Path.parse(MOTION), True)

@@ -110,7 +110,7 @@ async def test_a_change_at_the_device_during_the_outage_beats_the_wish():
 
 
 @pytest.mark.parametrize("at_the_wall", [False, True])
-async def test_a_choice_lasts_until_the_next_edge_or_a_release(at_the_wall):
+async def test_a_manual_change_lasts_until_the_next_edge_or_a_release(at_the_wall):
     tree, blind = house(), Blind()
     async with all_running(tree, blind):
         for end, position in (
@@ -155,7 +155,7 @@ async def test_a_blind_on_its_way_is_not_moved_by_hand():
         assert tree.at(RECORD)["choice"] is None
 
 
-async def test_a_rule_that_reacts_to_a_wall_switch_knows_of_that_choice():
+async def test_a_rule_that_reacts_to_a_wall_switch_knows_of_that_manual_change():
     tree, blind = house(), Blind()
     tree.put("agent.rules.house.shade", {"in": "home", "while": "blind > 90", "do": {"blind": 90}})
     async with running(blind, tree), running(Rules(), tree):

@@ -12,7 +12,7 @@ The pure modules:
 * ``part``: the pieces of a part's state.
 * ``invariants``: the check of their invariants.
 * ``admission``, ``wishes``, ``contest``: which commands and wishes count, and which part wins a contradiction.
-* ``manual``, ``choices``: manual changes, hand holds and releases.
+* ``manual``, ``manual_changes``: manual changes, hand holds and releases.
 * ``safety``, ``fail_safe``: the two highest slots.
 * ``agreement``: accepting a request that agrees with a safety hold.
 * ``reconcile``, ``timers``: when a delivery starts, and what else is due.

@@ -71,8 +71,8 @@ def follow_guard(device: DeviceState, part: PartState, lease: Command | None) ->
     if guard is None and part.watchdog.guard is None:
         return
     part.watchdog.set_guard(guard, device.now)
-    if guard is not None and device.choices.is_held and part.slots.last_value.value != guard.value:
-        manual.end_choice(device, device.choices.current.since)
+    if guard is not None and device.manual_changes.is_held and part.slots.last_value.value != guard.value:
+        manual.end_manual_change(device, device.manual_changes.current.since)
     device.safety.enforce()
 
 
@@ -129,9 +129,9 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
     is_new_command = command.lease_s is None and not is_known
     if ruling is not None and is_new_command and not device.safety.agrees(part, command.value):
         return ruling.refusal
-    if RENEWS in command.mark.after and not device.choices.current.admits(command.mark.after):
-        return device.choices.refusal or f"{device.choices.current.by or 'a person'} chose otherwise"
-    return device.choices.refusal if command.is_automatic else None
+    if RENEWS in command.mark.after and not device.manual_changes.current.admits(command.mark.after):
+        return device.manual_changes.refusal or f"{device.manual_changes.current.by or 'a person'} chose otherwise"
+    return device.manual_changes.refusal if command.is_automatic else None
 
 
 def _take_command(device: DeviceState, part: PartState, command: Command) -> None:

@@ -3,8 +3,8 @@
 An agreeing request has no delivery of its own, because the hold is sending the same value. The request takes effect
 at once, and gets its outcome from the state of the device.
 
-For example, a leak has shut the water main, which is to return to "on". The owner sends "off". "Off" is now her choice
-and the value to go back to, so the main stays shut when the sensor dries.
+For example, a leak has shut the water main, which is to return to "on". The owner sends "off". "Off" is now her manual
+change and the value to go back to, so the main stays shut when the sensor dries.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def _answer(device: DeviceState, part: PartState, request: Target, command: Comm
 
 
 def accept_wall_switch(device: DeviceState, part: PartState, value: Any) -> None:
-    """Count a wall switch that asks for the held value as a choice, unless the report may be an echo of a write."""
+    """Count a wall switch that asks for the held value as a manual change, unless the report may echo a write."""
     if device.safety.agrees(part, value) and device.now >= part.tried_at + ECHO_S:
         manual.choose_at_device(device, part)
         request_slot.replace_own_value(part, value)

@@ -42,7 +42,7 @@ class Origin(Enum):
     RETURN = auto()
     """The device may have lost its value."""
     LOST_HOST = auto()
-    """A host whose records are lost may have switched the device. Any earlier choice is over, and the rules decide."""
+    """A host whose records are lost may have switched the device. Any manual change is over, and the rules decide."""
     PERSON = auto()
 
 

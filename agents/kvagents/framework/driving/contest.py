@@ -41,7 +41,8 @@ def _loses(part: PartState, command: Command, other: PartState, rival: Command) 
     if command.is_in_step_with(rival):
         return bool(part.traits.profile.power(command.value))
     is_catching_up = not (part.binding.is_caught_up and other.binding.is_caught_up)
-    is_decided_by_time = rival.is_automatic or not part.received.wish  # between a wish and a person, the choice decides
+    # Between a wish and a person, the manual change decides.
+    is_decided_by_time = rival.is_automatic or not part.received.wish
     return is_catching_up and is_decided_by_time and command.written < rival.written
 
 

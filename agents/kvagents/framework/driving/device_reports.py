@@ -4,8 +4,8 @@ The value that was expected confirms a delivery. For any other change, ``classif
 reaction depends on the origin.
 
 For example, a rule wishes a plug on, and the plug reports "off". If the plug came online a second ago, the origin is
-the return, and the wish is delivered again. If the plug has been online and quiet, the origin is a person, whose choice
-overrules the wish.
+the return, and the wish is delivered again. If the plug has been online and quiet, the origin is a person, whose manual
+change overrules the wish.
 """
 
 from __future__ import annotations
@@ -58,7 +58,8 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
     if is_expected:
         _take_expected(device, part, before, has_changed=has_changed)
     elif has_changed and (before is not None or reports.travel is not None):
-        origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
+        is_held = device.manual_changes.is_held
+        origin = classification.classify(part, before, device.now, is_first=is_first, is_held=is_held)
         attribution.note_origin(part, origin, before, now=device.now, wall=device.wall, is_first=is_first)
         _react(device, part, origin)
     elif before is None:
@@ -104,7 +105,7 @@ def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> boo
 
 
 def reported_elsewhere(device: DeviceState, part: PartState, value: Any) -> None:
-    """Take the reading of another instance. Its record has any choice, so the device counts as having been away."""
+    """Take another instance's reading. Its record has any manual change, so the device counts as having been away."""
     if value != part.reports.value and not part.traits.rules.is_action:
         if part.presence.reach is not Reach.AWAY:
             part.presence.on_back(device.now)
@@ -136,7 +137,7 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
             part.slots.remember(end if traits.profile.is_close(end, reports.value) else reports.value)
     elif origin is Origin.LOST_HOST:
         part.slots.remember(reports.value)
-        manual.end_choice(device, device.choices.current.since)
+        manual.end_manual_change(device, device.manual_changes.current.since)
         reconcile.restore(device, was_away=False)
     elif origin is Origin.RETURN:
         _react_to_return(device, part, is_free=is_free)

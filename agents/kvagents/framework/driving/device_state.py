@@ -7,9 +7,9 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Final
 
-from kvagents.framework.driving.choices import Choices
 from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.delivery import Sender
+from kvagents.framework.driving.manual_changes import ManualChanges
 from kvagents.framework.driving.parts import PartState, Rollback
 from kvagents.framework.driving.safety import Safety
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
@@ -23,7 +23,7 @@ class DeviceState:
         self.parts: Final[dict[Path, PartState]] = {}
         self.errors: Final = CommandErrors()
         self.sender: Final = Sender(random, policy, self.errors)
-        self.choices: Final = Choices()
+        self.manual_changes: Final = ManualChanges()
         self.safety: Final = Safety(self.parts, self.sender, self.errors)
         self.rollback: Rollback | None = None
         """The state to go back to if the last command or wish fails without any effect."""

@@ -113,7 +113,7 @@ def parting_value(device: DeviceState, part: PartState) -> Any:
         return traits.rules.fail_safe
     value = part.watchdog.rest
     command = part.received.newest
-    if value is None and command is not None and not device.choices.current.is_chosen(traits.src):
+    if value is None and command is not None and not device.manual_changes.current.is_manual(traits.src):
         value = rest_after(command.author, traits.src, command.value, traits.profile.kind)
         is_on_its_way = part.delivery is not None and part.delivery.command is command
         if value is None and is_on_its_way and command.is_automatic:

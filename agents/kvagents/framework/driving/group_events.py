@@ -22,7 +22,7 @@ from kvnode.model.outcomes import Result, unmarked
 
 def resists(device: DeviceState, write: SharedWrite) -> bool:
     """Return True if the device is held, and a write to its group would change the device."""
-    is_held = device.safety.ruling is not None or device.choices.is_held
+    is_held = device.safety.ruling is not None or device.manual_changes.is_held
     if not is_held or groups.overrides_holds(write):
         return False
     return any(groups.is_against(write, part) for part in device.parts.values())
@@ -59,7 +59,7 @@ def sent_for_group(device: DeviceState, part: PartState, value: Any) -> None:
 def group_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
     """Expect the effects of a write to a group that this device is a member of."""
     for part in device.parts.values():
-        if device.choices.is_held:
+        if device.manual_changes.is_held:
             part.note_last_value()
         effect = classification.effect_of(write, classification.implied_by(write, part), device.now)
         if groups.overrides_holds(write):
@@ -70,39 +70,39 @@ def group_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
 
 def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) -> None:
     """Put a held device back once a write to its group has gone out. Any other device goes along with the group."""
-    is_held = device.safety.ruling is not None or device.choices.is_held
+    is_held = device.safety.ruling is not None or device.manual_changes.is_held
     command = write.delivery.command
-    is_choice = command is not None and not command.is_automatic
+    is_manual_change = command is not None and not command.is_automatic
     if (
         device.safety.ruling is not None
         and command is not None
-        and _accept_agreeing(device, write, is_choice=is_choice)
+        and _accept_agreeing(device, write, is_manual_change=is_manual_change)
     ):
         is_held = False
     for sibling in device.parts.values():
         if not groups.is_against(write, sibling):
             continue
         if not is_held:
-            groups.give_way(sibling, device.sender, is_choice=is_choice)
+            groups.give_way(sibling, device.sender, is_manual_change=is_manual_change)
             if command is not None and command.is_automatic:
-                device.choices.note_replaced([sibling.traits.src])
+                device.manual_changes.note_replaced([sibling.traits.src])
         elif not groups.overrides_holds(write):
             groups.put_back(sibling)
-    if not is_held and command is not None and is_choice:
+    if not is_held and command is not None and is_manual_change:
         src = (part.main or part).traits.src
-        device.choices.make(unmarked(command.author), command.dot, src, 0, device.now, device.wall)
+        device.manual_changes.make(unmarked(command.author), command.dot, src, 0, device.now, device.wall)
         wishes.judge(device)
 
 
-def _accept_agreeing(device: DeviceState, write: SharedWrite, *, is_choice: bool) -> bool:
+def _accept_agreeing(device: DeviceState, write: SharedWrite, *, is_manual_change: bool) -> bool:
     """Let a group's value apply after a member's safety hold. Return False unless the value agrees with the hold."""
-    if device.choices.is_held or any(groups.is_against(write, part) for part in device.parts.values()):
+    if device.manual_changes.is_held or any(groups.is_against(write, part) for part in device.parts.values()):
         return False
     has_agreed = False
     for part in device.parts.values():
         value = classification.implied_by(write, part)
         if value is not None and device.safety.agrees(part, value):
-            if part.received.wish is not None and not is_choice:
+            if part.received.wish is not None and not is_manual_change:
                 part.received.outdate(part.received.wish)
             request_slot.replace_own_value(part, value)
             has_agreed = True
@@ -127,7 +127,7 @@ def derived(device: DeviceState, part: PartState, value: Any) -> None:
 
 def follow_group(device: DeviceState, part: PartState) -> None:
     """Accept the value that a group has given to a member, or undo the change during a hand hold."""
-    if device.choices.is_held:
+    if device.manual_changes.is_held:
         if not part.has(part.slots.own_value):
             part.losses.lose_value(Loss.GROUP)
     elif device.safety.ruling is None and not part.slots.has_standing_request and not part.watchdog.is_leased:

@@ -62,10 +62,10 @@ def _is_scene(write: SharedWrite, main: PartState) -> bool:
     return write.traits.rules.is_action or write.traits.profile.kind != main.traits.profile.kind
 
 
-def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> None:
+def give_way(part: PartState, sender: Sender, *, is_manual_change: bool = False) -> None:
     """Stop pursuing a value that a write to a group or a member has undone, unless the value has yet to go out.
 
-    A wish ends for good, unless the write `is_choice` of a person: then the wish returns after a release.
+    A wish ends for good, unless the write `is_manual_change` of a person: then the wish returns after a release.
     """
     delivery = part.delivery
     if delivery is not None and (not delivery.attempts or delivery.cause in PROTECTIVE):
@@ -75,7 +75,7 @@ def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> Non
     request = part.slots.request
     if request is None:
         return
-    if request.cause is Cause.WISH and request.command is not None and not is_choice:
+    if request.cause is Cause.WISH and request.command is not None and not is_manual_change:
         part.received.outdate(request.command)
     if request.cause is not Cause.HAND_HOLD and not part.watchdog.is_leased:
         part.slots.withdraw()

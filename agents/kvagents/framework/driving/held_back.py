@@ -1,6 +1,6 @@
 """An output during a trial. It has no state machine, and refuses commands.
 
-So there is no fail-safe value, no safety hold, and no change by the old controller that could count as a choice.
+So there is no fail-safe value, no safety hold, and no change by the old controller that could count as a manual change.
 
 There is one exception. A rule that goes on trial switches off what its run has switched on, and that command arrives
 just after the trial has taken the output. It is carried out if it is the first one.

@@ -52,7 +52,7 @@ def _of_slots(device: DeviceState, part: PartState) -> Iterator[tuple[str, objec
     if slots.fail_safe is not None and slots.fail_safe.reason in (Reason.NODE_LOST, Reason.TRIAL):
         yield "only an output with fail_safe falls back without a node", part.traits.rules.fail_safe is not NOTHING
     if slots.request is not None and slots.request.cause is Cause.HAND_HOLD:
-        yield "a hand hold is requested only while it lasts", device.choices.is_held
+        yield "a hand hold is requested only while it lasts", device.manual_changes.is_held
 
 
 def _of_delivery(part: PartState) -> Iterator[tuple[str, object]]:

@@ -45,7 +45,7 @@ def start(
     part = device.parts.get(key)
     saved = record.decision or Decision()
     if part is None:
-        device.choices.recall(saved, traits.src, device.now, device.wall)
+        device.manual_changes.recall(saved, traits.src, device.now, device.wall)
     if part is None or (part.traits.src, part.traits.rules) != (traits.src, traits.rules):
         remove(device, key)
         part = recalled_part(key, traits, record)
@@ -70,13 +70,13 @@ def remove(device: DeviceState, key: Path) -> None:
 def replace_device(device: DeviceState, key: Path, traits: Traits, record: Record) -> Record:
     """Forget the former device of an output, and return the record to start with. Wishes and holds are sent anew."""
     remove(device, key)
-    if device.choices.current.by == DEVICE and device.choices.current.via == traits.src:
-        device.choices.end(device.choices.current.since)
+    if device.manual_changes.current.by == DEVICE and device.manual_changes.current.via == traits.src:
+        device.manual_changes.end(device.manual_changes.current.since)
     decision = record.decision
     if decision is None:
         return record
     if decision.by == DEVICE and decision.via is None:
-        decision = replace(decision, choice=None, by=None, goal=None)
+        decision = replace(decision, manual_change_id=None, by=None, goal=None)
     is_held = decision.hold or decision.safety or decision.safety_due
     goal = decision.goal if is_held or traits.is_set_at_start else None
     lost = None if traits.has_run_out(record.time, device.wall) else record.dot or None
@@ -109,7 +109,7 @@ def caught_up(device: DeviceState, part: PartState) -> None:
         return
     if is_first_start and not part.watchdog.is_leased:  # its controller may be starting too
         part.watchdog.await_rest(part.watchdog.rest, device.now + traits.rules.fail_safe_after_s)
-    _restore_choice(device, part)
+    _restore_manual_change(device, part)
     if not part.binding.has_command:
         _end_missing_lease(device, part, is_first_start=is_first_start)
     if is_first_start:
@@ -123,17 +123,17 @@ def caught_up(device: DeviceState, part: PartState) -> None:
         part.losses.lose_value(Loss.RESTART)
 
 
-def _restore_choice(device: DeviceState, part: PartState) -> None:
+def _restore_manual_change(device: DeviceState, part: PartState) -> None:
     """Give a person's value back to an output that is set at each start."""
     if part.slots.last_value.value is None or part.delivery is not None:
         return
     traits = part.traits
-    choice = device.choices.current
+    manual_change = device.manual_changes.current
     is_restored = traits.rules.restore and traits.is_restored
-    if device.choices.is_held and choice.via == traits.src:
+    if device.manual_changes.is_held and manual_change.via == traits.src:
         if traits.is_set_at_start:
             part.losses.lose_value(Loss.RESTART)
-    elif is_restored and part.watchdog.command is None and choice.since:
+    elif is_restored and part.watchdog.command is None and manual_change.since:
         request_slot.keep_for_restore(part)
         part.losses.lose_value(Loss.RESTART)
 
@@ -149,11 +149,11 @@ def _end_missing_lease(device: DeviceState, part: PartState, *, is_first_start: 
 def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
     """Open the error of a stopped door again, unless someone has moved the door since."""
     last = part.records.current.last
-    choice = device.choices.current
+    manual_change = device.manual_changes.current
     if last is None or not part.traits.profile.is_door:
         return
     is_stopped = last.result.outcome is Outcome.FAILED and last.result.took is not None
-    if is_stopped and choice.by != DEVICE:
+    if is_stopped and manual_change.by != DEVICE:
         device.errors.report_stopped_door(part, last.result)
 
 

@@ -2,7 +2,7 @@
 
 The parts of a device, such as a lamp's switch and brightness, share the answer to who decides::
 
-    safety hold  >  fail-safe value  >  hand hold  >  a person's choice  >  a rule's wish  >  the last value
+    safety hold  >  fail-safe value  >  hand hold  >  manual change  >  a rule's wish  >  the last value
 
 Events fill and clear each part's slots. ``target`` picks the desired value, ``reconcile`` starts a delivery when the
 target changes, and ``delivery`` gets the value to the device. This file lists the events and their handlers.
@@ -95,7 +95,7 @@ class DeviceMachine(DeviceState):
             effects += self.errors.take_updates()
         for part in self.parts.values():
             if part.received.knows_holds:  # until then, the record must go on naming the hold that was in force
-                note_decision(part, self.choices.current, self.safety.ruling)
+                note_decision(part, self.manual_changes.current, self.safety.ruling)
             if part.records.current is not part.records.saved and part.records.current != part.records.saved:
                 effects.append(Save(part.traits.src, part.records.save()))
         return effects

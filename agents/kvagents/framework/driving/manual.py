@@ -1,10 +1,10 @@
-"""Applies what people do: choices, hand holds and releases. ``choices`` stores the result. Pure.
+"""Applies what people do: manual changes, hand holds and releases. ``manual_changes`` stores the result. Pure.
 
-A person's command becomes a choice only after going out, so that a refused command does not overrule the
+A person's command becomes a manual change only after going out, so that a refused command does not overrule the
 rules. A hand hold is in force even if the device cannot be reached.
 
 For example, a person holds a heater off for an hour. When the bus accepts the write, :func:`choose_by_command` records
-the hold, and the thermostat's wish is overruled. After the hour, :func:`count_hold` ends the choice, and the
+the hold, and the thermostat's wish is overruled. After the hour, :func:`count_hold` ends the manual change, and the
 thermostat's newest wish is granted.
 """
 
@@ -27,9 +27,9 @@ ONE_TOUCH_S: Final = 5.0
 
 
 def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:
-    """Record a person's command as a choice, once the command has gone out or the device has reacted."""
+    """Record a person's command as a manual change, once the command has gone out or the device has reacted."""
     command = delivery.command
-    choices = device.choices
+    manual_changes = device.manual_changes
     if command is None or command.is_automatic or delivery.cause is not Cause.COMMAND:
         return
     is_lone_action = part.traits.rules.is_action and len(device.parts) == 1
@@ -38,12 +38,13 @@ def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) 
     has_newer_wish = part.delivery is not None and part.delivery.cause is Cause.WISH
     if has_newer_wish and part.traits.profile.is_temperature and not command.mark.hold_s:
         return  # a thermostat's write takes long, and has given way to that wish
-    is_renewal = command.holder is not None and command.holder == choices.current.by and not choices.is_held
+    has_same_holder = command.holder is not None and command.holder == manual_changes.current.by
+    is_renewal = has_same_holder and not manual_changes.is_held
     if is_renewal:
-        choices.note_renewed(part.traits.src)
+        manual_changes.note_renewed(part.traits.src)
     else:
         hold_s = min(command.mark.hold_s, MAX_HOLD_S)
-        choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
+        manual_changes.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
     for other in part.others:
         request_slot.end_standing(device, other)
     wishes.judge(device)
@@ -53,26 +54,26 @@ def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) 
 
 def replace_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:
     """Note that a program's command has replaced a person's value. A brightness may also switch its lamp."""
-    if device.choices.current.choice is None or delivery.cause is not Cause.COMMAND:
+    if device.manual_changes.current.manual_change_id is None or delivery.cause is not Cause.COMMAND:
         return
     if delivery.command is None or not delivery.command.is_automatic:
         return
-    device.choices.note_replaced([part.traits.src])
+    device.manual_changes.note_replaced([part.traits.src])
     main = part.main
     if main is not None and part.contradicts(delivery.value, main, main.slots.last_value.value):
-        device.choices.note_replaced([main.traits.src])
+        device.manual_changes.note_replaced([main.traits.src])
 
 
 def choose_at_device(device: DeviceState, part: PartState) -> None:
-    """Record a change at the device as a choice. One touch may change several parts, and is still one choice."""
-    choice = device.choices.current
-    is_recent = choice.by == DEVICE and device.now < device.operated_at + ONE_TOUCH_S
+    """Record a change at the device as a manual change. One touch counts once, even if it changes several parts."""
+    manual_change = device.manual_changes.current
+    is_recent = manual_change.by == DEVICE and device.now < device.operated_at + ONE_TOUCH_S
     is_same_touch = is_recent and device.operated_part is not part
     if not is_same_touch:
         device.operated_part = part
         device.operated_at = device.now
-        unique = f"{device.wall} {device.now} {choice.choice}"
-        device.choices.make(DEVICE, unique, part.traits.src, 0, device.now, device.wall)
+        unique = f"{device.wall} {device.now} {manual_change.manual_change_id}"
+        device.manual_changes.make(DEVICE, unique, part.traits.src, 0, device.now, device.wall)
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
         sibling.repeat.pause()
@@ -83,30 +84,30 @@ def choose_at_device(device: DeviceState, part: PartState) -> None:
 
 
 def keep_held_value(device: DeviceState, part: PartState, hold: SafetyHold) -> None:
-    """Make the value of a safety hold that ends a choice, so that nothing older than its end moves the device."""
-    if device.choices.is_held and part.slots.last_value.value == hold.value:
+    """Record the value of an ending safety hold as a manual change, so that nothing older moves the device."""
+    if device.manual_changes.is_held and part.slots.last_value.value == hold.value:
         return
-    device.choices.make(hold.holder, f"{hold.holder} {device.wall}", part.traits.src, 0, device.now, device.wall)
+    device.manual_changes.make(hold.holder, f"{hold.holder} {device.wall}", part.traits.src, 0, device.now, device.wall)
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
     request_slot.replace_own_value(part, hold.value)
 
 
 def release(device: DeviceState, part: PartState, command: Command) -> None:
-    """End the choice and the hand hold at a person's request."""
+    """End the manual change and the hand hold at a person's request."""
     age_s = (device.wall - command.written).total_seconds()
     if age_s > part.traits.rules.command_age_s:
         part.answer(command, Result(Outcome.EXPIRED, f"a release {age_s:.0f} s old is not carried out"))
     else:
         part.answer(command, DONE)
-        end_choice(device, command.written)
+        end_manual_change(device, command.written)
 
 
-def end_choice(device: DeviceState, since: datetime | None) -> None:
+def end_manual_change(device: DeviceState, since: datetime | None) -> None:
     """Give the device back to the rules. `since` is the time of a person's last decision."""
-    if device.choices.is_held:
+    if device.manual_changes.is_held:
         device.on_hold_ended()
-    device.choices.end(since)
+    device.manual_changes.end(since)
     for part in device.parts.values():
         if part.slots.has_standing_request:
             request_slot.end_standing(device, part)
@@ -116,8 +117,8 @@ def end_choice(device: DeviceState, since: datetime | None) -> None:
 
 def count_hold(device: DeviceState) -> None:
     """Update the remaining time of the hand hold, and end a hold that has run out."""
-    if device.choices.count_hold(device.now, device.wall):
-        end_choice(device, device.choices.current.since)
+    if device.manual_changes.count_hold(device.now, device.wall):
+        end_manual_change(device, device.manual_changes.current.since)
         for part in device.parts.values():
             newest = part.received.newest
             if newest is not None and newest.is_over:  # its controller has died in the meantime
@@ -129,7 +130,7 @@ def reinstate_hold(device: DeviceState, part: PartState) -> None:
     """Put the hand hold back in its slot, as after a start or after a command that has failed."""
     value = part.slots.last_value.value
     is_commanded = any(other.delivery and other.delivery.cause is Cause.COMMAND for other in part.others)
-    has_the_hold = device.choices.current.via == part.traits.src
+    has_the_hold = device.manual_changes.current.via == part.traits.src
     if not has_the_hold or value is None:
         return
     if is_commanded or not part.binding.is_caught_up:
@@ -142,7 +143,7 @@ def reinstate_hold(device: DeviceState, part: PartState) -> None:
 
 def is_waiting_hold(device: DeviceState, part: PartState, command: Command, age_s: float) -> bool:
     """Return True for a hand hold that has waited for the agent, and is neither over nor replaced."""
-    since = device.choices.current.since
+    since = device.manual_changes.current.since
     is_replaced = since is not None and since > command.written
     return age_s < command.mark.hold_s and not is_replaced and part.result(command) is None
 
@@ -152,7 +153,7 @@ def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
     hold_s = min(hold_s, MAX_HOLD_S)
-    device.choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
+    device.manual_changes.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
     part.note_executed(command)
     wishes.judge(device)
     if part.traits.is_timed(command.value):

@@ -4,7 +4,7 @@ A command that either host has executed is not repeated, and the later decision 
 
 For example, a person holds a lamp on through host A. Host B is cut off from A, sees the lamp come on, and records a
 wall switch. When the hosts meet, B finds that A's hold explains the change, and adopts the hold although B's own
-choice is later. docs/internals/election.md has the other cases.
+manual change is later. docs/internals/election.md has the other cases.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kvnode.model.outcomes import Outcome
 
 
 def merge(device: DeviceState, part: PartState, record: Record) -> None:
-    """Take the record of another instance. An executed command is not repeated, and a newer choice counts."""
+    """Take the record of another instance. An executed command is not repeated, and a newer manual change counts."""
     applied = part.applied
     own_time = part.records.current.time
     has_repeated_old_wish = part.outages.was_down and applied is not None and predates_power_cut(part, applied)
@@ -36,12 +36,12 @@ def merge(device: DeviceState, part: PartState, record: Record) -> None:
     is_moved_by_safety = other.safety is not None and not part.has(other.found)
     if not has_executed_later:
         part.presence.on_other_record(other, is_moved_by_safety=is_moved_by_safety)
-    gives_way = device.choices.gives_way(other, part, device.wall)
+    gives_way = device.manual_changes.gives_way(other, part, device.wall)
     if gives_way:
-        _adopt_choice(device, part, other)
+        _adopt_manual_change(device, part, other)
     elif other.safety is not None and not has_executed_later:
         adopt_last_value(device, part, other)
-    device.choices.merge_replaced(other)
+    device.manual_changes.merge_replaced(other)
     if has_repeated_old_wish and (is_newer or gives_way):
         _take_back_wish(device, part, other)
 
@@ -50,7 +50,7 @@ def _take_back_wish(device: DeviceState, part: PartState, other: Decision) -> No
     """Undo a wish that was put back after a power cut, although the other host had replaced the wish."""
     if part.received.wish is None or other.goal is None:
         return
-    if part.has(other.goal) or device.choices.is_held:
+    if part.has(other.goal) or device.manual_changes.is_held:
         return
     part.received.outdate(part.received.wish)
     request_slot.end_standing(device, part)
@@ -58,18 +58,18 @@ def _take_back_wish(device: DeviceState, part: PartState, other: Decision) -> No
     part.losses.lose_value(Loss.OLD_WISH)
 
 
-def _adopt_choice(device: DeviceState, part: PartState, other: Decision) -> None:
+def _adopt_manual_change(device: DeviceState, part: PartState, other: Decision) -> None:
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
-    device.choices.adopt(other, part.traits.src, device.now, device.wall)
-    if other.choice is not None and other.goal is not None:
+    device.manual_changes.adopt(other, part.traits.src, device.now, device.wall)
+    if other.manual_change_id is not None and other.goal is not None:
         request_slot.leave_at(part, other.goal)
     wishes.judge(device)
 
 
 def adopt_last_value(device: DeviceState, part: PartState, other: Decision) -> None:
     """Take the value that the device had before a safety hold which only the other side has seen begin."""
-    own_since = device.choices.current.since
+    own_since = device.manual_changes.current.since
     has_decided_later = own_since is not None and (other.since is None or own_since > other.since)
     is_unmoved = part.traits.profile.is_close(other.found, part.reports.value)
     has_own_value = has_decided_later or part.slots.has_standing_request

@@ -153,7 +153,7 @@ class Outputs:
             self.addresses.recall(src, value)
 
     async def merge(self) -> None:
-        """Take the choices and holds from the records of other hosts, and write ours over those. Raises KvError."""
+        """Take the manual changes and holds from other hosts' records, and write ours over those. Raises KvError."""
         async with self._kv.tree(self._place) as rows:
             conflicts = [row async for row in rows if any(version.node != self._kv.node for version in row.siblings)]
         driven = {src for src, _, _ in self._driven.values()}

@@ -338,14 +338,14 @@ class PartState:
 
 
 class Rollback(NamedTuple):
-    """A delivery that has gone out, with the state from before. `choice` is the ID of the resulting choice."""
+    """A delivery that has gone out, with the state from before, and the ID of the resulting manual change."""
 
     part: PartState
     delivery: Delivery
     last_values: dict[PartState, Any]
     decision: Decision
     counted_at: float
-    choice: str | None
+    manual_change_id: str | None
 
     @property
     def has_failed(self) -> bool:

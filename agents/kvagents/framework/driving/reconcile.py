@@ -27,7 +27,7 @@ def pursue_targets(device: DeviceState) -> None:
         write_results.roll_back_if_failed(device, device.rollback)
     for part in device.parts.values():
         slots = part.slots
-        if slots.request is None and device.choices.current.hold is not None:
+        if slots.request is None and device.manual_changes.current.hold is not None:
             manual.reinstate_hold(device, part)
         if part.watchdog.is_abandoned and slots.request is None and slots.fail_safe is None:
             fail_safe.fall_back(part, Reason.WRITER_LOST)
@@ -90,7 +90,7 @@ def restore(device: DeviceState, *, was_away: bool) -> bool:
         if was_away and traits.is_read and part.has_delivered_step:
             continue  # its report will show whether it has lost that
         restores_command = was_away and traits.is_restored and slots.request is not None
-        if device.choices.is_held or slots.has_standing_request or restores_command:
+        if device.manual_changes.is_held or slots.has_standing_request or restores_command:
             is_restoring = True
             if part.binding.is_caught_up or not traits.resumes:  # otherwise, a newer command may yet object
                 part.losses.lose_value(Loss.OUTAGE)

@@ -41,7 +41,7 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     return part
 
 
-def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) -> None:
+def note_decision(part: PartState, manual_change: Decision, ruling: SafetyHold | None) -> None:
     """Update the part of the record that says who decides."""
     traits = part.traits
     delivery = part.delivery
@@ -55,7 +55,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
     last_value = part.slots.last_value.value
     sent = part.reports.sent
     reported = part.reports.value
-    if traits.turn is not None or (choice.hold is None and part.watchdog.is_leased):
+    if traits.turn is not None or (manual_change.hold is None and part.watchdog.is_leased):
         last_value = None  # a control loop must not wear out the disk
         sent = None
         reported = None
@@ -65,21 +65,21 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
     outdated = part.received.outdated
     stays = safety is not None and safety.stays
     is_controlled = (part.watchdog.is_leased or traits.turn) and not stays
-    afterwards = None if ruling is None or is_controlled else value_after_hold(part, ruling, choice)
+    afterwards = None if ruling is None or is_controlled else value_after_hold(part, ruling, manual_change)
     renew_within = traits.rules.renew_within_s
     rest = part.watchdog.rest if renew_within is None or traits.rules.fail_safe is NOTHING else traits.rules.fail_safe
     cause = part.causes.current
     values = last_value, sent, reported, afterwards, stays, rest
-    facts = choice, safety, is_safety_due, is_busy, outdated, values, lost, part.origins, cause
+    facts = manual_change, safety, is_safety_due, is_busy, outdated, values, lost, part.origins, cause
     if facts == part.records.noted:
         return
-    via = choice.via if safety is None else safety.src
+    via = manual_change.via if safety is None else safety.src
     decision = Decision(
-        choice.choice,
-        choice.by,
-        choice.since,
-        choice.hold,
-        choice.until,
+        manual_change.manual_change_id,
+        manual_change.by,
+        manual_change.since,
+        manual_change.hold,
+        manual_change.until,
         safety=None if safety is None else safety.holder,
         goal=last_value,
         sent=sent,
@@ -93,7 +93,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         lost=lost,
         unexplained=lost is not None and part.losses.is_unexplained,
         origins=part.origins,
-        replaced=choice.replaced,
+        replaced=manual_change.replaced,
         afterwards=afterwards,
         cause=None if cause is None else cause.entry(),
         stays=stays,

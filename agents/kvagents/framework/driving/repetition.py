@@ -41,7 +41,7 @@ def resume_repeat(device: DeviceState, part: PartState) -> None:
         return
     if slots.safety is not None and part.delivery is None:
         device.safety.insist(part, slots.safety)
-    is_decided = slots.request is not None or slots.fail_safe is not None or device.choices.is_held
+    is_decided = slots.request is not None or slots.fail_safe is not None or device.manual_changes.is_held
     if not is_decided and (target := _earlier_target(device, part)) is not None:
         slots.admit(target)
         part.losses.lose_value(Loss.RESTART)
@@ -53,8 +53,8 @@ def _earlier_target(device: DeviceState, part: PartState) -> Target | None:
     decision = part.records.at_start.decision
     if command is None or command.is_over or part.records.at_start.time is None:
         return None
-    choice = device.choices.current
-    if choice.by == DEVICE and choice.since is not None and choice.since > command.written:
+    manual_change = device.manual_changes.current
+    if manual_change.by == DEVICE and manual_change.since is not None and manual_change.since > command.written:
         return None  # a wall switch has ended the repetition
     result = part.result(command)
     if result is not None and result.outcome is Outcome.EXPIRED:

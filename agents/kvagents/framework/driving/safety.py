@@ -202,12 +202,12 @@ def restore_after_hold(part: PartState) -> None:
     part.losses.lose_value(Loss.SAFETY_HOLD)
 
 
-def value_after_hold(part: PartState, ruling: SafetyHold, choice: Decision) -> Any:
+def value_after_hold(part: PartState, ruling: SafetyHold, manual_change: Decision) -> Any:
     """Return the value that a part would have if the safety hold ended now, or None for an unknown value."""
     main = part.main
     if part.received.staying is not None:
         return part.received.staying.value
-    then = ruling.then if choice.hold is None else {}
+    then = ruling.then if manual_change.hold is None else {}
     if part.traits.src in then:
         return then[part.traits.src]
     for other in part.others:
@@ -215,7 +215,7 @@ def value_after_hold(part: PartState, ruling: SafetyHold, choice: Decision) -> A
             return power
     value = (part.slots.fail_safe or part.slots.request or part.slots.last_value).value
     wish = part.received.valid_wish
-    if wish is not None and choice.admits(wish.mark.after):
+    if wish is not None and manual_change.admits(wish.mark.after):
         value = wish.value
     if value is None or part.traits.profile.needs_cause(value):
         return None if part.slots.safety is None else part.slots.safety.value

@@ -2,7 +2,7 @@
 
 As in BACnet's priority array, events only fill or clear slots, and :meth:`Slots.desired` picks the first one in force.
 Hand holds, commands and wishes share one slot, and are not ranked against each other by priority or by time: a wish
-takes the slot only by naming the person's last choice. See ``choices``.
+takes the slot only by naming the last manual change. See ``manual_changes``.
 """
 
 from __future__ import annotations

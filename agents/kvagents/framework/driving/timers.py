@@ -19,7 +19,7 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     """Do what is due, and return the next task for the part's driver, if there is one."""
     now = device.now
     presence = part.presence
-    if device.choices.current.hold is not None and device.choices.is_count_due(now, device.wall):
+    if device.manual_changes.current.hold is not None and device.manual_changes.is_count_due(now, device.wall):
         manual.count_hold(device)
         reconcile.pursue_targets(device)
     if now >= presence.reads_until:
@@ -35,7 +35,7 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         part.slots.end_fail_safe()
         part.losses.lose_value(Loss.FAIL_SAFE)
-    if now >= part.renewal_due and not device.choices.is_held:
+    if now >= part.renewal_due and not device.manual_changes.is_held:
         part.watchdog.stop_timer()
         fail_safe.abandon(part)
     if now >= fail_safe.rest_deadline(part):
@@ -53,13 +53,13 @@ def deadline(device: DeviceState, part: PartState) -> float:
     if part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         return -math.inf
     return min(
-        device.choices.hold_due,
+        device.manual_changes.hold_due,
         part.repeat.due,
         fail_safe.rest_deadline(part),
         part.watchdog.guard_ends,
         part.presence.reads_until,
         part.presence.returns_until,
-        part.renewal_due if device.choices.current.hold is None else math.inf,
+        part.renewal_due if device.manual_changes.current.hold is None else math.inf,
         math.inf if part.binding.disconnected_since is None else fail_safe.disconnect_deadline(part),
         math.inf if part.delivery is None else device.sender.deadline(part, part.delivery),
     )

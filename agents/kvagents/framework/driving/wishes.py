@@ -1,12 +1,12 @@
 """Decides which wishes of rules are carried out. Pure.
 
-A wish is a command without an age. A wish names the last choice of a person that its rule knew of, and is granted
-unless there is a later choice. An overruled wish is kept, and :func:`judge` considers the wish again whenever
-the choice or a hold changes.
+A wish is a command without an age. A wish names the last manual change that its rule knew of, and is granted
+unless there is a later manual change. An overruled wish is kept, and :func:`judge` considers the wish again whenever
+the manual change or a hold changes.
 
-For example, a rule wishes a lamp on, and a person presses the wall switch. The press is a choice, which the wish does
-not name, so the lamp stays off even if the wish arrives again. The rule's next edge makes a wish that names the choice.
-The new wish is granted, and ends the choice.
+For example, a rule wishes a lamp on, and a person presses the wall switch. The press is a manual change, which the
+wish does not name, so the lamp stays off even if the wish arrives again. The rule's next edge makes a wish that names
+the manual change. The new wish is granted, and ends it.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ AT_THE_DEVICE: Final = "it was changed at the device"
 
 
 def take(device: DeviceState, part: PartState, wish: Command) -> None:
-    """Note a wish, and grant the wish unless a choice or a hold objects."""
+    """Note a wish, and grant the wish unless a manual change or a hold objects."""
     if part.received.on_wish(wish):
         part.outages.on_new_wish(device.now, is_late=device.wall - wish.written > LATE)
     if part.received.outdated != wish.dot and not contest(part, wish, device.sender):
@@ -62,7 +62,7 @@ def end(device: DeviceState, part: PartState, notice: Command) -> None:
         elif delivery is not None or slots.fail_safe is not None or part.losses.reason is not None:
             device.sender.give_up(part)
             slots.withdraw()
-    if part.traits.rules.restore and not device.choices.is_held:
+    if part.traits.rules.restore and not device.manual_changes.is_held:
         request_slot.keep_for_restore(part)
         if not part.binding.is_caught_up:
             part.losses.lose_value(Loss.RESTART)
@@ -74,15 +74,15 @@ def judge(device: DeviceState) -> None:
     for part in device.parts.values():
         wish = part.received.valid_wish
         request = part.slots.request
-        choice = device.choices.current
+        manual_change = device.manual_changes.current
         if wish is None:
             continue
         has_the_slot = request is not None and request.command is wish
-        if not choice.admits(wish.mark.after):
-            if choice.hold is None or choice.via != part.traits.src:
+        if not manual_change.admits(wish.mark.after):
+            if manual_change.hold is None or manual_change.via != part.traits.src:
                 request_slot.end_standing(device, part)
-            why = AT_THE_DEVICE if choice.by == DEVICE else f"{choice.by or 'a person'} chose otherwise"
-            part.overrule(wish, device.choices.refusal or why)
+            why = AT_THE_DEVICE if manual_change.by == DEVICE else f"{manual_change.by or 'a person'} chose otherwise"
+            part.overrule(wish, device.manual_changes.refusal or why)
         elif device.safety.ruling is not None and not has_the_slot and not device.safety.agrees(part, wish.value):
             request_slot.end_standing(device, part)
             part.overrule(wish, device.safety.ruling.refusal)
@@ -107,7 +107,7 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
 
 
 def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
-    """Put a wish in the request slot, which ends the choice and the contradicting requests of other parts."""
+    """Put a wish in the request slot, which ends the manual change and the contradicting requests of other parts."""
     reason = Reason.HOLD_ENDED if device.now < device.freed_at + AFTER_HOLD_S else None
     is_due = not _was_delivered(part, wish)
     expires = math.inf
@@ -119,12 +119,13 @@ def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
         known = part.result(wish)
         if known is not None and known.outcome is Outcome.OVERRULED:
             return
-    choice = device.choices.current.choice
-    if choice:
-        device.choices.end(device.choices.current.since)
+    manual_change_id = device.manual_changes.current.manual_change_id
+    if manual_change_id:
+        device.manual_changes.end(device.manual_changes.current.since)
     for other in part.others:
-        if choice and other.received.wish is not None and choice not in other.received.wish.mark.after:
-            other.received.outdate(other.received.wish)  # or a wish that the person had overruled would come back
+        other_wish = other.received.wish
+        if manual_change_id and other_wish is not None and manual_change_id not in other_wish.mark.after:
+            other.received.outdate(other_wish)  # or a wish that the person had overruled would come back
         if other.slots.request is not None and part.contradicts(wish.value, other, other.slots.request.value):
             request_slot.drop(other)
         if part.contradicts(wish.value, other, other.slots.own_value):

@@ -3,8 +3,8 @@
 An accepted write takes effect at once, although the device may never obey. A ``Rollback`` keeps the earlier state.
 
 For example, a rule wishes a plug on, and a person sends "off". The broker accepts the message, so the command is a
-choice, and the wish is overruled. The plug stays on, and the command fails in the end. Then the choice is rolled back,
-and the wish is in force again.
+manual change, and the wish is overruled. The plug stays on, and the command fails in the end. Then the manual change
+is rolled back, and the wish is in force again.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _asks_for_hand_hold(command: Command) -> bool:
 
 
 def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> None:
-    """Record a delivery as executed, its value as the last one, and a person's command as a choice."""
+    """Record a delivery as executed, its value as the last one, and a person's command as a manual change."""
     part.note_executed(delivery.command)
     was_overtaken = part.delivery is None and device.operated_at >= delivery.begun
     if delivery.cause is Cause.SAFETY or was_overtaken:
@@ -65,7 +65,7 @@ def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> Non
         if lease is None or lease.lease_s is None:
             part.watchdog.await_rest(None)
     manual.replace_by_command(device, part, delivery)
-    is_temporary = delivery.cause is Cause.FAIL_SAFE and (device.choices.is_held or part.traits.rules.restore)
+    is_temporary = delivery.cause is Cause.FAIL_SAFE and (device.manual_changes.is_held or part.traits.rules.restore)
     if not is_temporary:
         request_slot.set_last_value(part, delivery.value)
     manual.choose_by_command(device, part, delivery)
@@ -73,11 +73,12 @@ def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> Non
 
 def _take_effect_provisionally(device: DeviceState, part: PartState, delivery: Delivery) -> None:
     last_values = {sibling: sibling.slots.last_value.value for sibling in device.parts.values()}
-    decision = device.choices.current
-    counted_at = device.choices.counted_at
+    decision = device.manual_changes.current
+    counted_at = device.manual_changes.counted_at
     take_effect(device, part, delivery)
-    choice = "" if device.choices.current is decision else device.choices.current.choice
-    device.rollback = Rollback(part, delivery, last_values, decision, counted_at, choice)
+    current = device.manual_changes.current
+    manual_change_id = "" if current is decision else current.manual_change_id
+    device.rollback = Rollback(part, delivery, last_values, decision, counted_at, manual_change_id)
 
 
 def roll_back_if_failed(device: DeviceState, rollback: Rollback) -> None:
@@ -88,6 +89,6 @@ def roll_back_if_failed(device: DeviceState, rollback: Rollback) -> None:
     for part, value in rollback.last_values.items():
         part.slots.remember(value)
     rollback.part.reports.on_ignored()
-    if device.choices.current.choice == rollback.choice:
-        device.choices.reinstate(rollback.decision, rollback.counted_at)
+    if device.manual_changes.current.manual_change_id == rollback.manual_change_id:
+        device.manual_changes.reinstate(rollback.decision, rollback.counted_at)
     wishes.judge(device)

@@ -202,7 +202,7 @@ def _is_ended(state: PointState, output: Unread) -> bool:
         return state.reading.value is True and not decision.stays
     if output.has_fail_safe or decision.rest is not None:
         return True
-    if command is None or decision.is_chosen(command.path):
+    if command is None or decision.is_manual(command.path):
         return False
     return rest_after(command.author, command.path, command.value, state.point.kind_name) not in (None, command.value)
 

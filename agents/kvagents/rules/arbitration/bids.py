@@ -157,9 +157,9 @@ class Bid:
         """Begin the bid's turn. Nothing of an earlier turn counts any more."""
         self._update(is_waiting=False, time=now, after=None, replaced=None, postponed=None, is_done=False)
 
-    def withhold(self, choices: tuple[str, ...]) -> None:
-        """Keep a door's value from being sent, because no cause is recent enough. `choices` are those in force."""
-        self._update(after=choices, is_withheld=True)
+    def withhold(self, manual_change_ids: tuple[str, ...]) -> None:
+        """Keep back a door's value, because no cause is recent enough. `manual_change_ids` are those in force."""
+        self._update(after=manual_change_ids, is_withheld=True)
 
     def postpone(self, until: datetime) -> None:
         """Keep the value from the device for as long as ``hands`` protects a manual change."""
@@ -178,9 +178,9 @@ class Bid:
         """Let a command outlast a hold, or keep up another rule's standing bid."""
         self._update(is_wish=True)
 
-    def on_first_sent(self, choices: tuple[str, ...]) -> None:
-        """Fix the `choices` that a wish overrules. Sending the wish again overrules no later choice."""
-        self._update(after=choices, is_withheld=False)
+    def on_first_sent(self, manual_change_ids: tuple[str, ...]) -> None:
+        """Fix the manual changes that a wish overrules. Sending the wish again overrules no later one."""
+        self._update(after=manual_change_ids, is_withheld=False)
 
     def on_result(self, *, is_carried_out: bool) -> None:
         """Take the report of the device's agent."""

@@ -76,7 +76,7 @@ class Debts:
         if (now - due).total_seconds() <= ON_TIME_S or write.is_action:
             return False
         bid = Bid(running, write, Want(value, due))
-        return self._has_newer_value(bid, due) or self._has_newer_choice(bid, due)
+        return self._has_newer_value(bid, due) or self._has_newer_manual_change(bid, due)
 
     def incur(self, running: Running, write: Write, want: Want, due: datetime, now: datetime) -> bool:
         """Record a debt for a value that was `due`. Return False for a value that needs none."""
@@ -232,7 +232,7 @@ class Debts:
             return True
         if self._has_value(bid) or self._gaps.was_in_view(write.path, since=debt.due):
             return False
-        has_moved = (self._outputs.chosen_for(bid) or debt.due) > debt.due
+        has_moved = (self._outputs.last_manual_change_at(bid) or debt.due) > debt.due
         return has_moved or write.path in bid.running.state.shut_doors
 
     def _can_pay(self, bid: Bid, debt: Debt, now: datetime) -> bool:
@@ -276,14 +276,14 @@ class Debts:
         is_newer = command.time is not None and command.time > debt.due
         if is_by_other and is_newer and self._device_agents.have_carried_out(bid.write.command):
             return True
-        return self._has_newer_value(bid, debt.due) or self._has_newer_choice(bid, debt.due)
+        return self._has_newer_value(bid, debt.due) or self._has_newer_manual_change(bid, debt.due)
 
-    def _has_newer_choice(self, bid: Bid, due: datetime) -> bool:
+    def _has_newer_manual_change(self, bid: Bid, due: datetime) -> bool:
         """Return True if a person has set the device since. A door that has moved unseen may have done so before."""
-        chosen_at = self._outputs.chosen_for(bid)
-        if chosen_at is None or chosen_at <= due:
+        manual_change_at = self._outputs.last_manual_change_at(bid)
+        if manual_change_at is None or manual_change_at <= due:
             return False
-        is_found_moved = bid.needs_cause and self._device_agents.was_chosen_at_device(bid.write.command)
+        is_found_moved = bid.needs_cause and self._device_agents.was_changed_at_device(bid.write.command)
         return not is_found_moved or self._gaps.was_in_view(bid.write.path, since=due)
 
     def _has_newer_value(self, bid: Bid, due: datetime) -> bool:

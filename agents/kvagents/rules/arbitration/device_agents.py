@@ -20,8 +20,8 @@ from kvnode.model.outcomes import COMMANDS, Last, Outcome, Result
 class _Record(NamedTuple):
     decision: Decision
     last: Last | None
-    chosen_at: datetime | None
-    """The time of a person's last choice. It stays when a rule or the end of a hold ends that, but not at a release."""
+    manual_change_at: datetime | None
+    """The time of the last manual change. It stays when a rule or the end of a hold ends that, but not at a release."""
 
 
 class DeviceAgents:
@@ -38,7 +38,7 @@ class DeviceAgents:
     def take(self, path: Path, value: Any, *, is_fenced: bool = False) -> Path:
         """Note a record, or that it is gone. Returns its command path.
 
-        A deposed lead's record `is_fenced`. A choice that only its rules have ended is still in force.
+        A deposed lead's record `is_fenced`. A manual change that only its rules have ended is still in force.
         """
         agent = Path(path[len(COMMANDS) :][:2])
         command = Path(path[len(COMMANDS) + 2 :])
@@ -48,10 +48,11 @@ class DeviceAgents:
         if (decision := Decision.from_record(value)) is not None:
             records = self._records.setdefault(command, {})
             known = records.get(agent)
-            has_same_choice = known is not None and known.decision.choice and known.decision.since == decision.since
-            if is_fenced and has_same_choice and not decision.choice:
+            has_same_time = known is not None and known.decision.since == decision.since
+            had_manual_change = known is not None and known.decision.manual_change_id
+            if is_fenced and has_same_time and had_manual_change and not decision.manual_change_id:
                 return command
-            records[agent] = _Record(decision, last, _time_of_choice(decision, known))
+            records[agent] = _Record(decision, last, _time_of_manual_change(decision, known))
             return command
         self._records.get(command, {}).pop(agent, None)
         self._failed_actions.pop(command, None)
@@ -60,35 +61,37 @@ class DeviceAgents:
         return command
 
     def take_hidden(self, path: Path, values: Iterable[Any]) -> None:
-        """Note the choices in another host's records, which the device's agent is about to adopt."""
+        """Note the manual changes in another host's records, which the device's agent is about to adopt."""
         decisions = filter(None, map(Decision.from_record, values))
-        self._hidden[Path(path[len(COMMANDS) + 2 :])] = {decision.choice for decision in decisions if decision.choice}
+        ids = {decision.manual_change_id for decision in decisions if decision.manual_change_id}
+        self._hidden[Path(path[len(COMMANDS) + 2 :])] = ids
 
-    def known_choices(self, command: Path) -> tuple[str, ...]:
-        """Return the IDs of the choices that a new wish overrules."""
-        return tuple(sorted({*self.choices(command), *self._hidden.pop(command, ())}))
+    def known_manual_change_ids(self, command: Path) -> tuple[str, ...]:
+        """Return the IDs of the manual changes that a new wish overrules."""
+        return tuple(sorted({*self.manual_change_ids(command), *self._hidden.pop(command, ())}))
 
     def __contains__(self, command: Any) -> bool:
         return bool(self._records.get(command))
 
-    def choices(self, command: Path) -> tuple[str, ...]:
-        """Return the IDs of the choices that are in force."""
-        return tuple(sorted({record.decision.choice for record in self._of(command) if record.decision.choice}))
+    def manual_change_ids(self, command: Path) -> tuple[str, ...]:
+        """Return the IDs of the manual changes that are in force."""
+        ids = {record.decision.manual_change_id for record in self._of(command)}
+        return tuple(sorted(filter(None, ids)))
 
-    def chosen_at(self, command: Path) -> datetime | None:
+    def manual_change_at(self, command: Path) -> datetime | None:
         """Return when a person last chose a value for the device, as its agent has judged."""
-        return max(filter(None, (record.chosen_at for record in self._of(command))), default=None)
+        return max(filter(None, (record.manual_change_at for record in self._of(command))), default=None)
 
-    def was_chosen_since(self, command: Path, value: Any, since: datetime) -> bool:
-        """Return True if the choice in force is newer than `since`, and has left a part at this value."""
+    def has_manual_change_since(self, command: Path, value: Any, since: datetime) -> bool:
+        """Return True if the manual change in force is newer than `since`, and has left a part at this value."""
         for record in self._of(command):
-            is_newer = record.chosen_at is not None and record.chosen_at > since
-            if record.decision.choice and is_newer and record.decision.goal == value:
+            is_newer = record.manual_change_at is not None and record.manual_change_at > since
+            if record.decision.manual_change_id and is_newer and record.decision.goal == value:
                 return True
         return False
 
-    def was_chosen_at_device(self, command: Path) -> bool:
-        """Return True if the choice in force is a change that the device has reported, rather than a command."""
+    def was_changed_at_device(self, command: Path) -> bool:
+        """Return True if the manual change in force was reported by the device, and not made by a command."""
         return any(record.decision.by == DEVICE for record in self._of(command))
 
     def is_busy(self, command: Path) -> bool:
@@ -102,7 +105,7 @@ class DeviceAgents:
     def is_released(self, command: Path, since: datetime) -> bool:
         """Return True if a person has given the device back to the rules since that time."""
         decided_at = self.decided_at(command)
-        return decided_at is not None and decided_at > since and self.chosen_at(command) is None
+        return decided_at is not None and decided_at > since and self.manual_change_at(command) is None
 
     def command_age(self, command: Path) -> timedelta:
         """Return for how long a command may wait. The rules let none wait for longer than the default."""
@@ -110,11 +113,11 @@ class DeviceAgents:
         return timedelta(seconds=min([DEFAULT_COMMAND_AGE_S, *ages_s]))
 
     def shift(self, step: ClockStep) -> None:
-        """Keep the ages of the choices across a step of the clock."""
+        """Keep the ages of the manual changes across a step of the clock."""
         for records in self._records.values():
             for agent, record in records.items():
-                if record.chosen_at is not None:
-                    records[agent] = record._replace(chosen_at=step.past(record.chosen_at))
+                if record.manual_change_at is not None:
+                    records[agent] = record._replace(manual_change_at=step.past(record.manual_change_at))
 
     def enforces(self, command: Path) -> bool:
         """Return True if an agent enforces some safety hold, be it one of a higher rank."""
@@ -147,7 +150,7 @@ class DeviceAgents:
         return now < present.time + timedelta(seconds=hold_s)
 
     def is_left_to_rules(self, command: Path, after: tuple[str, ...]) -> bool:
-        """Return True if no hold, safety rule or choice is in force, apart from the choices in `after`."""
+        """Return True if no hold, safety rule or manual change is in force, apart from the changes in `after`."""
         return all(record.decision.admits(after) and not record.decision.safety for record in self._of(command))
 
     def will_grant(self, write: Write, wish: Want, now: datetime) -> bool:
@@ -242,10 +245,10 @@ class DeviceAgents:
         return list(self._records.get(command, {}).values())
 
 
-def _time_of_choice(decision: Decision, before: _Record | None) -> datetime | None:
+def _time_of_manual_change(decision: Decision, before: _Record | None) -> datetime | None:
     if before is not None and before.decision.since == decision.since:
-        return before.chosen_at
-    return decision.since if decision.choice else None
+        return before.manual_change_at
+    return decision.since if decision.manual_change_id else None
 
 
 def _is_over(record: _Record, present: Fact) -> bool:

@@ -21,9 +21,9 @@ LONGEST: Final = timedelta(seconds=30)
 
 
 def signs_of_others(gesture: Gesture, facts: Facts, outputs: Outputs) -> frozenset[tuple[Path, Any]]:
-    """Return the last press of each other key, the last choice for each output, and the lamps that are off."""
+    """Return the last press of each other key, the last manual change for each output, and the lamps that are off."""
     signs = {(key, facts.last_event(key).time) for key in gesture.other_keys}
-    signs |= {(step.command, outputs.chosen_at(step.command)) for step in gesture.steps}
+    signs |= {(step.command, outputs.manual_change_at(step.command)) for step in gesture.steps}
     words = {(key, facts[key].value) for key in gesture.keys if isinstance(facts[key].value, str)}
     dark = {(switch, facts[switch].time) for switch in gesture.switches if facts[switch].value is False}
     return frozenset({*signs, *dark, *((key, word) for key, word in words if word and not HOLDING.search(word))})

@@ -67,7 +67,7 @@ class Want:
     """True until the value's turn has come. Invariant: a waiting value is not postponed."""
     is_wish: bool = False
     after: tuple[str, ...] | None = None
-    """The choices that were known when the wish was first written. A later choice is never added."""
+    """The manual changes that were known when the wish was first written. A later manual change is never added."""
     is_hold: bool = False
     """True for the value of an active safety rule. Invariant: ``hands`` never postpones such a value."""
     is_scheduled: bool = False

@@ -76,7 +76,7 @@ async def _end(kv: Client, setting: Setting, point: PointState, author: str, sta
         author += AGAIN  # no other rule moves a door for it
     else:
         # Behind a manual change, it still replaces the old wish, which a release would bring back.
-        after = () if is_overruled or decision.choice is None else (decision.choice,)
+        after = () if is_overruled or decision.manual_change_id is None else (decision.manual_change_id,)
         author = Mark(Intent.WISH, after).on(with_rest(author, True) if setting.end is True else author)
     await kv.batch([Put(setting.command, setting.end)], author=author)
     return not is_overruled

@@ -1,7 +1,7 @@
 """Turns a rule into one that reaches no device. Pure.
 
 Its commands go to ``@.tried.NAME.commands.SRC``, which nothing obeys. No agent keeps a record there, so no change in
-the house counts as a person's choice, and the rule competes only with other rules on trial.
+the house counts as a manual change, and the rule competes only with other rules on trial.
 """
 
 from __future__ import annotations

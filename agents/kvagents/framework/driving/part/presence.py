@@ -41,7 +41,7 @@ class FirstReading(Enum):
     """The state of the first reading since the binding started, or since the device went away."""
 
     AWAITED = auto()
-    """Wishes and retries wait for the reading, which may reveal a person's choice."""
+    """Wishes and retries wait for the reading, which may reveal a manual change."""
     MISSING = auto()
     ARRIVING = auto()
     """The awaited reading is being classified. Invariant: this phase ends within the same event."""

@@ -126,8 +126,8 @@ class Bench:
 
     def wish(self, *, is_heard=True, **values):
         for name, value in values.items():
-            choice = self.decision(name).choice
-            self.wishes[name] = value, (choice,) if choice else ()
+            manual_change_id = self.decision(name).manual_change_id
+            self.wishes[name] = value, (manual_change_id,) if manual_change_id else ()
         for name in values:
             self._write_wish(name, is_heard=is_heard)
         self.run(1)

@@ -94,7 +94,7 @@ def test_a_safety_hold_on_the_group_outranks_a_hand_hold():
 
 
 @pytest.mark.parametrize(("author", "by", "returns"), [("tom [hold 60]", "tom", True), (RULE, None, False)])
-def test_a_wish_gives_way_to_a_group_and_returns_only_after_a_persons_choice(author, by, returns):
+def test_a_wish_gives_way_to_a_group_and_returns_only_after_a_manual_change(author, by, returns):
     bench = relay("light")
     bench.wish(on=True)
     bench.run(10)
@@ -161,7 +161,7 @@ def test_a_group_stops_pursuing_a_value_that_a_member_has_undone():
     assert (bench.written, bench.outcome(), bench.decision().outdated) == ([True], "sent", "1")
     bench.tell("on", DeviceMachine.member_writes, shared(BRIGHTNESS, 40))
     bench.at_the_wall(on=True)
-    assert (bench.decision().choice, bench.decision().goal) == (None, True)
+    assert (bench.decision().manual_change_id, bench.decision().goal) == (None, True)
 
 
 @pytest.mark.parametrize("is_safety", [False, True])

@@ -74,7 +74,7 @@ class Household:
     def __init__(self):
         self.wish = self.safety = None
         self.is_on = False
-        self.is_chosen = False
+        self.is_manual = False
         self.held_until = 0.0
 
     def take(self, step, values, now, is_lit):
@@ -82,20 +82,20 @@ class Household:
         if step == "wish":
             self.wish = is_on(values)
             if not is_held:
-                self.is_on, self.is_chosen = self.wish, False
+                self.is_on, self.is_manual = self.wish, False
         elif step in ("command", "hold", "wall") and self.safety is None:
-            self.is_on, self.is_chosen = not is_lit if step == "wall" else is_on(values), True
+            self.is_on, self.is_manual = not is_lit if step == "wall" else is_on(values), True
             self.held_until = now + HOLD_S if step == "hold" else 0.0
         elif step == "release":
             self.release()
         elif step in ("impose", "lift"):
             self.safety = values and is_on(values)
-        elif step == "blackout" and not is_held and (self.is_chosen or self.wish is None):
+        elif step == "blackout" and not is_held and (self.is_manual or self.wish is None):
             self.is_on = False if self.safety is None else None
 
     def release(self):
         self.is_on = self.is_on if self.wish is None else self.wish
-        self.is_chosen, self.held_until = False, 0.0
+        self.is_manual, self.held_until = False, 0.0
 
     def expects(self, now):
         if 0 < self.held_until <= now:
@@ -105,8 +105,8 @@ class Household:
 
 @pytest.mark.slow
 @given(st.lists(STEPS, max_size=14))
-def test_the_lamp_is_as_the_safety_hold_or_the_newest_choice_or_wish_says(steps):
-    """Nothing moves a safety hold, a wish is reached, and nothing older undoes a choice."""
+def test_the_lamp_is_as_the_safety_hold_or_the_newest_manual_change_or_wish_says(steps):
+    """Nothing moves a safety hold, a wish is reached, and nothing older undoes a manual change."""
     hall, household = lamp(), Household()
     for step, values in steps:
         household.take(step, values, hall.now, hall.state["on"])

@@ -230,16 +230,17 @@ def test_a_hold_outlasts_a_crash_before_the_record_of_another_part_is_saved(held
 
 
 @pytest.mark.parametrize("delay_s", [0.1, 8])
-def test_the_effect_of_dimming_on_the_switch_is_not_a_choice(delay_s):
+def test_the_effect_of_dimming_on_the_switch_is_not_a_manual_change(delay_s):
     hall = lamp()
     hall.delay_s = delay_s
     for brightness in (20, 0):
         hall.wish(brightness=brightness)
         hall.run(30)
-        assert (hall.state["on"], hall.outcome("brightness"), hall.decision().choice) == (brightness > 0, "done", None)
+        assert (hall.state["on"], hall.outcome("brightness")) == (brightness > 0, "done")
+        assert hall.decision().manual_change_id is None
 
 
-def test_a_wall_switch_right_after_dimming_is_a_choice():
+def test_a_wall_switch_right_after_dimming_is_a_manual_change():
     hall = lamp()
     hall.wish(brightness=20)
     hall.at_the_wall(on=False)
@@ -248,10 +249,10 @@ def test_a_wall_switch_right_after_dimming_is_a_choice():
 
 
 def chosen_parts(bench):
-    return {name for name in bench.state if bench.decision(name).is_chosen(traits(name).src)}
+    return {name for name in bench.state if bench.decision(name).is_manual(traits(name).src)}
 
 
-def test_a_rules_command_replaces_a_choice_without_reviving_an_older_wish():
+def test_a_rules_command_replaces_a_manual_change_without_reviving_an_older_wish():
     pump = relay()
     pump.wish(on=True)
     pump.command(on=False)
@@ -264,14 +265,14 @@ def test_a_rules_command_replaces_a_choice_without_reviving_an_older_wish():
 
 
 @pytest.mark.parametrize("is_on", [True, False])
-def test_a_rule_that_dims_replaces_the_choice_at_the_switch_only_if_it_switches(is_on):
+def test_a_rule_that_dims_replaces_the_manual_change_at_the_switch_only_if_it_switches(is_on):
     hall = lamp()
     hall.command(on=is_on)
     hall.command(RULE, brightness=30)
     assert chosen_parts(hall) & {"on", "brightness"} == ({"on"} if is_on else set())
 
 
-def test_a_rules_command_without_effect_replaces_no_choice():
+def test_a_rules_command_without_effect_replaces_no_manual_change():
     pump = relay()
     pump.command(on=True)
     pump.to_lose = 1000
@@ -280,7 +281,7 @@ def test_a_rules_command_without_effect_replaces_no_choice():
     assert (pump.state["on"], chosen_parts(pump)) == (True, {"on"})
 
 
-def test_a_rules_command_to_a_group_replaces_the_choice_at_a_member():
+def test_a_rules_command_to_a_group_replaces_the_manual_change_at_a_member():
     member = relay()
     member.at_the_wall(on=True)
     group = relay(value=True)
@@ -290,7 +291,7 @@ def test_a_rules_command_to_a_group_replaces_the_choice_at_a_member():
     assert chosen_parts(member) == set()
 
 
-def test_a_choice_stays_replaced_when_another_host_adopts_it():
+def test_a_manual_change_stays_replaced_when_another_host_adopts_it():
     here = relay()
     there = relay()
     there.at_the_wall(on=True)
@@ -299,7 +300,7 @@ def test_a_choice_stays_replaced_when_another_host_adopts_it():
     assert (here.decision().by, chosen_parts(here)) == ("device", set())
 
 
-def test_a_persons_lease_is_a_choice_again_when_it_is_renewed():
+def test_a_persons_lease_is_a_manual_change_again_when_it_is_renewed():
     pump = relay()
     pump.command(on=True, lease_s=600)
     pump.command(RULE, on=False)
@@ -307,12 +308,12 @@ def test_a_persons_lease_is_a_choice_again_when_it_is_renewed():
     assert chosen_parts(pump) == {"on"}
 
 
-def test_one_touch_that_changes_two_parts_is_one_choice():
+def test_one_touch_that_changes_two_parts_is_one_manual_change():
     hall = lamp()
     hall.at_the_wall(on=True)
-    first = hall.decision().choice
+    first = hall.decision().manual_change_id
     hall.at_the_wall(brightness=70)
-    assert hall.decision().choice == hall.decision("brightness").choice == first is not None
+    assert hall.decision().manual_change_id == hall.decision("brightness").manual_change_id == first is not None
 
 
 @pytest.mark.parametrize("values", [dict(one) for one in permutations({"on": False, "brightness": 60}.items())])
@@ -500,14 +501,14 @@ def test_a_report_of_the_old_value_does_not_end_the_attempts(before, wanted):
     assert (heater.state["on"], heater.outcome(), heater.errors) == (wanted, "done", {})
 
 
-def test_a_late_answer_to_the_command_before_is_not_a_choice():
+def test_a_late_answer_to_the_command_before_is_not_a_manual_change():
     heater = relay()
     heater.delay_s = 8
     heater.wish(on=True)
     heater.to_lose = 2
     heater.wish(on=False)
     heater.run(100)
-    assert (heater.state["on"], heater.decision().choice) == (False, None)
+    assert (heater.state["on"], heater.decision().manual_change_id) == (False, None)
 
 
 def test_a_command_that_stays_unanswered_fails_and_is_not_sent_any_more():
@@ -558,12 +559,12 @@ def test_a_lock_does_not_move_after_its_command_has_failed(kind, written):
 def test_a_device_that_returns_gets_the_wish_or_hold_in_force(author, restore, is_on):
     heater = relay(restore=restore)
     heater.wish(on=True) if author is None else heater.command(author, on=True)
-    before = heater.decision().choice
+    before = heater.decision().manual_change_id
     heater.power(False)
     heater.run(100)
     heater.power(True)
     heater.run(10)
-    assert (heater.state["on"], heater.decision().choice) == (is_on, before)
+    assert (heater.state["on"], heater.decision().manual_change_id) == (is_on, before)
 
 
 @pytest.mark.parametrize(("tells_absence", "restore", "is_on"), [(1, 1, False), (0, 0, False), (0, 1, True)])
@@ -604,7 +605,7 @@ def test_after_a_start_a_rule_switches_a_lamp_that_has_not_reported(wish, is_hea
 @pytest.mark.parametrize(
     ("wish", "down_s", "answer_s"), [({"on": False}, 0, 0.3), ({"on": False}, 60, 4), ({"brightness": 20}, 0, 4)]
 )
-def test_after_a_start_a_wish_gives_way_to_a_choice_that_the_first_report_reveals(wish, down_s, answer_s):
+def test_after_a_start_a_wish_gives_way_to_a_manual_change_that_the_first_report_reveals(wish, down_s, answer_s):
     hall = lamp()
     hall.wish(on=True)
     hall.wish(is_heard=False, **wish)
@@ -628,10 +629,10 @@ def test_a_device_that_returns_has_some_seconds_for_its_first_report(is_on, writ
     assert heater.written == [True]
     heater.at_the_wall(on=is_on)
     heater.run(10)
-    assert (heater.written, heater.decision().choice) == (written, None)
+    assert (heater.written, heater.decision().manual_change_id) == (written, None)
 
 
-def test_a_wall_switch_soon_after_a_return_is_a_choice():
+def test_a_wall_switch_soon_after_a_return_is_a_manual_change():
     heater = relay()
     heater.wish(on=False)
     heater.power(False)

@@ -143,7 +143,7 @@ def test_the_error_of_a_door_opens_at_once_outlasts_a_restart_and_ends_when_it_i
     door = motor(is_door=True)
     door.wish(on=0)
     turns_back(door)
-    assert (door.errors, door.outcome(), door.decision().choice) == ({"on": "stopped"}, "failed", None)
+    assert (door.errors, door.outcome(), door.decision().manual_change_id) == ({"on": "stopped"}, "failed", None)
     door.errors.clear()
     door.start()
     assert door.errors == {"on": "stopped"}

@@ -83,7 +83,7 @@ def test_a_program_outdates_the_unknown_wish_behind_a_persons_command_if_it_may_
     assert bench.decision(person).outdated == outdated
 
 
-def test_a_programs_command_replaces_the_parts_of_a_choice_that_it_sets_or_switches():
+def test_a_programs_command_replaces_the_parts_of_a_manual_change_that_it_sets_or_switches():
     for author, replaced in [(RULE, ["brightness", "on"]), ("eva", None)]:
         bench = lamp()
         bench.command(on=False)
@@ -91,7 +91,7 @@ def test_a_programs_command_replaces_the_parts_of_a_choice_that_it_sets_or_switc
         assert bench.decision().replaced == (replaced and [(name,) for name in replaced])
 
 
-def test_a_persons_command_is_a_choice_as_soon_as_the_device_reacts():
+def test_a_persons_command_is_a_manual_change_as_soon_as_the_device_reacts():
     for described, before, value, by in [(BLIND, 0, 100, "eva"), (BLIND, 100, 100, None)]:
         bench = Bench(described, on=before)
         bench.put("on", value)
@@ -100,11 +100,11 @@ def test_a_persons_command_is_a_choice_as_soon_as_the_device_reacts():
         assert bench.decision().by == by
 
 
-def test_a_press_is_a_choice_only_at_a_device_with_other_parts():
+def test_a_press_is_a_manual_change_only_at_a_device_with_other_parts():
     for parts, by in [((STOP,), None), ((STOP, BLIND), "eva")]:
         bench = Bench(*parts)
         bench.command(stop=True)
-        assert bench.machine.choices.current.by == by
+        assert bench.machine.manual_changes.current.by == by
 
 
 @pytest.mark.parametrize(("author", "by"), [("eva", None), ("eva [hold 60]", "eva")])
@@ -150,7 +150,7 @@ def test_a_command_that_was_too_old_does_not_extend_the_time_for_a_renewal():
     assert bench.sent == [(0, {"on": 5}), (30, {"on": 0})]
 
 
-def test_noise_is_no_choice_but_a_slow_drift_adds_up():
+def test_noise_is_no_manual_change_but_a_slow_drift_adds_up():
     bench = Bench(THERMOSTAT, on=20)
     for value, by in [(20.5, None), (21, "device")]:
         bench.tell("on", DeviceMachine.reported, value, 0.5)

@@ -61,10 +61,10 @@ def test_a_hold_that_explains_a_wall_switch_is_adopted_although_it_is_older():
     assert (bench.decision().by, bench.decision().until, bench.decision().goal) == ("eva", hold.until, True)
     assert bench.records["on"].last.result.message == "it is held by eva"
     merge(bench, Record(decision=Decision(since=bench.wall)))
-    assert (bench.decision().choice, bench.state["on"]) == (None, False)
+    assert (bench.decision().manual_change_id, bench.state["on"]) == (None, False)
 
 
-def test_a_later_choice_ends_the_wish_and_gives_its_value():
+def test_a_later_manual_change_ends_the_wish_and_gives_its_value():
     bench = relay("power", 0)
     bench.wish(on=1)
     merge(bench, Record(decision=Decision("c", "eva", bench.wall, goal=2, replaced=[SWITCH.src])))
@@ -73,7 +73,7 @@ def test_a_later_choice_ends_the_wish_and_gives_its_value():
 
 
 @pytest.mark.parametrize(("found", "by", "goal"), [(0, None, 5), (1, DEVICE, 0)])
-def test_a_change_by_the_other_hosts_safety_hold_is_no_choice(found, by, goal):
+def test_a_change_by_the_other_hosts_safety_hold_is_no_manual_change(found, by, goal):
     bench = relay("power", 7)
     merge(bench, Record(decision=Decision(safety=FIRE, found=found, goal=5)))
     bench.at_the_wall(on=0)
@@ -92,10 +92,10 @@ def test_the_value_from_before_a_safety_hold_is_taken_unless_this_host_has_a_new
     assert bench.decision().goal == goal
 
 
-def test_a_reading_of_another_instance_is_no_choice():
+def test_a_reading_of_another_instance_is_no_manual_change():
     bench = relay()
     bench.tell("on", DeviceMachine.reported_elsewhere, True)
-    assert (bench.decision().choice, bench.decision().found) == (None, True)
+    assert (bench.decision().manual_change_id, bench.decision().found) == (None, True)
 
 
 def after_power_cut(bench, **found):

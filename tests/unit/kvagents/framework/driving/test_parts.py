@@ -60,7 +60,7 @@ def test_of_the_commands_that_a_trial_has_refused_only_a_control_loops_is_carrie
     assert bench.written == [True] * is_sent
 
 
-def test_a_command_without_effect_gives_the_device_back_to_the_choice_before_it():
+def test_a_command_without_effect_gives_the_device_back_to_the_manual_change_before_it():
     bench = relay()
     bench.command("eva [hold 600]", on=False)
     bench.takes = lambda _: False
@@ -77,7 +77,7 @@ def test_a_command_without_effect_gives_the_device_back_to_the_choice_before_it(
     )
 
 
-def test_a_wish_that_is_granted_ends_the_choice_and_the_wishes_that_the_person_had_overruled():
+def test_a_wish_that_is_granted_ends_the_manual_change_and_the_wishes_that_the_person_had_overruled():
     bench = lamp()
     bench.wish(brightness=30)
     bench.at_the_wall(brightness=70)
@@ -86,7 +86,7 @@ def test_a_wish_that_is_granted_ends_the_choice_and_the_wishes_that_the_person_h
     since = bench.decision().since
     bench.wish(on=True)
     found = bench.decision("brightness")
-    assert (found.choice, found.since, found.outdated, bench.state["brightness"]) == (None, since, "1", 80)
+    assert (found.manual_change_id, found.since, found.outdated, bench.state["brightness"]) == (None, since, "1", 80)
 
 
 @pytest.mark.parametrize(("value", "outcome"), [(True, "done"), (False, "expired")])

@@ -31,7 +31,7 @@ def decision(bench, name="on"):
 def test_a_hand_hold_is_recorded_at_each_part():
     bench = lamp()
     bench.command("eva [hold 600]", brightness=40)
-    held = Decision(bench.decision().choice, "eva", T0, 600, T0 + 600 * SECOND, command_age=60)
+    held = Decision(bench.decision().manual_change_id, "eva", T0, 600, T0 + 600 * SECOND, command_age=60)
     assert decision(bench, "brightness") == replace(held, goal=40, sent=40, found=40)
     assert decision(bench) == replace(held, goal=True, sent=True, found=True, via=BRIGHTNESS.src)
     assert bench.records.get("fade", Record()).decision is None
@@ -124,7 +124,7 @@ def test_a_record_of_release_0_2_names_its_command_by_the_time():
         (SWITCH, {"safety": FIRE}, {}),
         (SWITCH, {"safety_due": True}, {}),
         (with_rules(SWITCH, restore=True), {}, {}),
-        (with_rules(SWITCH, restore=True), {"by": DEVICE}, {"choice": None, "by": None, "goal": None}),
+        (with_rules(SWITCH, restore=True), {"by": DEVICE}, {"manual_change_id": None, "by": None, "goal": None}),
         (with_rules(SWITCH, restore=True), {"by": DEVICE, "via": Path(("other",))}, {}),
         (with_rules(SWITCH, renew_within_s=30), {}, {"goal": None, "lost": None}),
         (with_rules(SWITCH, renew_within_s=31), {}, {"goal": None}),
@@ -132,7 +132,7 @@ def test_a_record_of_release_0_2_names_its_command_by_the_time():
 )
 def test_a_new_device_inherits_holds_but_nothing_that_the_former_one_has_reported(described, fields, kept):
     saved = Decision(
-        **{"choice": "c", "by": "eva", "goal": 1, "sent": 2, "found": 3, "origins": [4], "cause": {}} | fields
+        **{"manual_change_id": "c", "by": "eva", "goal": 1, "sent": 2, "found": 3, "origins": [4], "cause": {}} | fields
     )
     device, _ = device_of(described)
     record = Record(T0 - 30 * SECOND, "9", decision=saved)
@@ -141,7 +141,7 @@ def test_a_new_device_inherits_holds_but_nothing_that_the_former_one_has_reporte
     assert (device.parts, device.replace_device(described.src, described, Record())) == ({}, Record())
 
 
-def test_only_a_choice_at_the_former_device_ends_with_it():
+def test_only_a_manual_change_at_the_former_device_ends_with_it():
     for operate, other, by in [
         (Bench.at_the_wall, "on", None),
         (Bench.at_the_wall, "level", DEVICE),
@@ -150,9 +150,9 @@ def test_only_a_choice_at_the_former_device_ends_with_it():
         bench = relay()
         operate(bench, on=True)
         bench.machine.replace_device(Path((other,)), traits(other), Record())
-        assert (bench.machine.choices.current.by, bench.machine.choices.current.since) == (by, T0)
+        assert (bench.machine.manual_changes.current.by, bench.machine.manual_changes.current.since) == (by, T0)
 
 
-def test_a_choice_is_recalled_for_the_part_whose_record_has_it():
+def test_a_manual_change_is_recalled_for_the_part_whose_record_has_it():
     device, *_ = device_of(BRIGHTNESS, LIGHT, record=Record(decision=Decision("c", "eva", T0)))
-    assert device.choices.current.via == BRIGHTNESS.src
+    assert device.manual_changes.current.via == BRIGHTNESS.src

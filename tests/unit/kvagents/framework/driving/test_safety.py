@@ -68,7 +68,7 @@ def test_a_key_press_sends_a_held_blind_its_position_again_but_not_a_door():
 @pytest.mark.parametrize(
     ("asked", "after_s", "stays"), [(False, 5, True), (False, 4, False), (True, 5, False), (None, 5, False)]
 )
-def test_a_wall_switch_that_asks_for_the_held_value_is_a_choice_unless_it_may_be_an_echo(asked, after_s, stays):
+def test_a_wall_switch_that_asks_for_the_held_value_is_a_manual_change_unless_it_may_be_an_echo(asked, after_s, stays):
     bench = relay(value=True)
     bench.impose("on", False)
     bench.run(after_s - 1)
@@ -183,4 +183,4 @@ def test_a_setpoint_with_a_turn_waits_for_the_end_of_a_hold():
     bench.impose("on", None)
     bench.tell("on", DeviceMachine.turn, None)
     bench.run(1)
-    assert (bench.written, bench.decision().choice) == ([1, 5, 0], None)
+    assert (bench.written, bench.decision().manual_change_id) == ([1, 5, 0], None)

@@ -132,7 +132,7 @@ def test_a_device_that_returns_in_silence_gets_its_wish_after_five_seconds():
     assert [time for time, _ in bench.sent] == [0, 105]
 
 
-def test_a_change_by_a_host_whose_records_are_lost_ends_the_choice_and_leaves_the_device_to_the_rules():
+def test_a_change_by_a_host_whose_records_are_lost_ends_the_manual_change_and_leaves_the_device_to_the_rules():
     bench = relay()
     bench.command(on=True)
     bench.run(100)
@@ -141,7 +141,7 @@ def test_a_change_by_a_host_whose_records_are_lost_ends_the_choice_and_leaves_th
     bench.tell("on", DeviceMachine.caught_up)
     bench.at_the_wall(on=False)
     found = bench.decision()
-    assert (found.choice, found.since, found.goal, bench.written) == (None, T0, False, [True])
+    assert (found.manual_change_id, found.since, found.goal, bench.written) == (None, T0, False, [True])
 
 
 @pytest.mark.parametrize(("tells_absence", "by"), [(False, None), (True, DEVICE)])
@@ -160,10 +160,10 @@ def test_with_restore_a_device_that_cannot_announce_its_return_gets_its_wish_bac
 def test_one_touch_may_change_several_parts(after_s, second, is_one):
     bench = lamp()
     bench.at_the_wall(on=True)
-    first = bench.decision().choice
+    first = bench.decision().manual_change_id
     bench.run(after_s - 1)
     bench.at_the_wall(**second)
-    assert (bench.decision().choice == first) is is_one
+    assert (bench.decision().manual_change_id == first) is is_one
 
 
 def test_a_controllers_lease_on_a_switch_that_is_on_waits_while_the_device_is_away():

@@ -1,6 +1,6 @@
-"""The last choice that a person has made for a device, and the hand hold that may go with it. Pure.
+"""The last manual change of a device, and the hand hold that may go with it. Pure.
 
-No clocks decide between a person and a rule: a wish stands until there is a choice that it does not name.
+No clocks decide between a person and a rule: a wish stands until there is a manual change that it does not name.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ MOST_KNOWN: Final = 8
 _STEP: Final = timedelta(seconds=STEP_S)
 
 
-class Choices:
-    """The choice in force, which all parts of a device share."""
+class ManualChanges:
+    """The manual change in force, which all parts of a device share."""
 
     def __init__(self) -> None:
         self.current = Decision()
@@ -36,7 +36,7 @@ class Choices:
         """The time at which ``current.hold``, the seconds that are left, was last updated."""
         self._times = StoredTimes(FIRST_DATE)
         self._known: Final[deque[str]] = deque(maxlen=MOST_KNOWN)
-        """The IDs of earlier choices. Another host may not have heard that they have ended."""
+        """The IDs of earlier manual changes. Another host may not have heard that they have ended."""
 
     @property
     def is_held(self) -> bool:
@@ -49,13 +49,13 @@ class Choices:
         return None if self.current.hold is None else f"it is held by {self.current.by or 'hand'}"
 
     def recall(self, saved: Decision, src: Path, now: float, wall: datetime) -> None:
-        """Take the choice from the record of a part. Among several records, one with a hand hold wins."""
-        if not self.current.choice and saved.since is not None:
+        """Take the manual change from the record of a part. Among several records, one with a hand hold wins."""
+        if not self.current.manual_change_id and saved.since is not None:
             self.end(saved.since)
-        outranks_current = not self.is_held and (saved.hold or not self.current.choice)
-        if saved.choice and outranks_current:
+        outranks_current = not self.is_held and (saved.hold or not self.current.manual_change_id)
+        if saved.manual_change_id and outranks_current:
             via = src if saved.via is None or saved.safety else saved.via
-            self._set(Decision(saved.choice, saved.by, saved.since, saved.hold, saved.until, via=via), now)
+            self._set(Decision(saved.manual_change_id, saved.by, saved.since, saved.hold, saved.until, via=via), now)
             if saved.hold is not None:
                 self._times = StoredTimes(wall)
                 until = wall + timedelta(seconds=saved.hold)
@@ -65,28 +65,28 @@ class Choices:
         self.merge_replaced(saved)
 
     def make(self, by: str, unique: str, src: Path, hold_s: float, now: float, wall: datetime) -> None:
-        """Record a choice, which replaces any hand hold. Its ID is derived from the text `unique`."""
-        choice = hashlib.sha256(unique.encode()).hexdigest()[:8]
-        if choice != self.current.choice:
+        """Record a manual change, which replaces any hand hold. Its ID is derived from the text `unique`."""
+        manual_change_id = hashlib.sha256(unique.encode()).hexdigest()[:8]
+        if manual_change_id != self.current.manual_change_id:
             until = wall + timedelta(seconds=hold_s) if hold_s else None
-            self._set(Decision(choice, by, wall, hold_s or None, until, via=src), now)
+            self._set(Decision(manual_change_id, by, wall, hold_s or None, until, via=src), now)
 
     def note_replaced(self, paths: Iterable[Path]) -> None:
-        """Note that a program's command has set the parts with these command paths since the choice."""
+        """Note that a program's command has set the parts with these command paths since the manual change."""
         known = self.current.replaced or []
         new = [path for path in paths if path not in known]
-        if new and self.current.choice and not self.is_held:
+        if new and self.current.manual_change_id and not self.is_held:
             self.current = replace(self.current, replaced=known + new)
 
     def note_renewed(self, src: Path) -> None:
-        """Note that the author of the choice has set a part again."""
+        """Note that the author of the manual change has set a part again."""
         if self.current.replaced:
             others = [path for path in self.current.replaced if path != src]
             self.current = replace(self.current, replaced=others or None)
 
     def merge_replaced(self, other: Decision) -> None:
-        """Take the replaced parts from a record of the same choice."""
-        if other.choice == self.current.choice:
+        """Take the replaced parts from a record of the same manual change."""
+        if other.manual_change_id == self.current.manual_change_id:
             self.note_replaced(other.replaced or ())
 
     def end(self, since: datetime | None) -> None:
@@ -134,7 +134,7 @@ class Choices:
         """
         own = self.current
         is_close = part.traits.profile.is_close
-        if other.since is None or other.choice in self._known:
+        if other.since is None or other.manual_change_id in self._known:
             return False
         if self.is_held and other.by == DEVICE and is_close(part.slots.last_value.value, other.found):
             return False
@@ -144,19 +144,19 @@ class Choices:
 
     def adopt(self, other: Decision, src: Path, now: float, wall: datetime) -> None:
         """Take the decision in the record of another host."""
-        if other.choice is None:
+        if other.manual_change_id is None:
             self.end(other.since)
         else:
             left_s = _left_s(other, wall)
             until = wall + timedelta(seconds=left_s) if left_s else None
-            self._set(Decision(other.choice, other.by, other.since, left_s, until, via=src), now)
+            self._set(Decision(other.manual_change_id, other.by, other.since, left_s, until, via=src), now)
 
     def _set(self, decision: Decision, now: float) -> None:
         self.current = decision
         self.counted_at = now
         self.hold_due = math.inf if decision.hold is None else now + min(decision.hold, SAVE_HOLD_S)
-        if decision.choice and decision.choice not in self._known:
-            self._known.append(decision.choice)
+        if decision.manual_change_id and decision.manual_change_id not in self._known:
+            self._known.append(decision.manual_change_id)
 
 
 def _left_s(decision: Decision, wall: datetime) -> float | None:
