@@ -21,7 +21,7 @@ from kvagents.framework import (
     read_output,
 )
 from kvagents.framework.toolbox.adoption import device_of, element_of, expiry_of_sleeper, without_device
-from kvnode.core.path import Path
+from kvnode.core.path import Path, typed
 from kvnode.model.sources import PartOf
 
 SCHEMA: Final = "agent-esphome"
@@ -145,16 +145,23 @@ def _channels(
 def _point_name(given: Mapping[str, Any], announced: Mapping[str, Any]) -> str:
     """Return the board's name for the point of an entry. Of two entities with one name, the second has a number."""
     name, *parts = map(element_of, given["entity"].split("."))
-    if "domain" not in given or "names" not in announced:
+    names = announced.get("names")
+    if names is None or ("domain" not in given and name in names.values()):
         return ".".join([name, *parts])
     fitting = []
-    for identity, assigned in announced["names"].items():
+    for identity, assigned in names.items():
         platform, sub_device, title = identity.split("/", 2)
         own_name = element_of(without_device(title, sub_device or announced["device"]["name"]) or platform)
-        if platform.removeprefix("text_") == given["domain"] and name in (own_name, assigned):
+        if "domain" in given:
+            is_meant = platform.removeprefix("text_") == given["domain"] and name in (own_name, assigned)
+        else:  # older releases split a name at a decomposed accent, and the point keeps that name
+            is_meant = name == own_name and typed(title) != title
+        if is_meant:
             fitting.append(assigned)
-    if name not in fitting:
-        name = fitting[0] if len(fitting) == 1 else f"{given['domain']} {name}"
+    if len(fitting) == 1:
+        name = fitting[0]
+    elif name not in fitting and "domain" in given:
+        name = f"{given['domain']} {name}"
     return ".".join([name, *parts])
 
 

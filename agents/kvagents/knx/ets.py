@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import io
 import re
-import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from pathlib import Path as FilePath
@@ -18,6 +17,7 @@ from kvagents.knx.ets_folder import UnusableFolder, is_unzipped, zipped_again
 from kvagents.knx.ets_group import Function, Group, Linked
 from kvagents.knx.ets_house import with_states
 from kvagents.knx.ets_purpose import USUAL_SUBTYPES
+from kvnode.core.path import typed
 from kvnode.data.text import csv_text
 from kvnode.data.text.encodings import decode_export, encoding_of
 
@@ -56,7 +56,7 @@ def read_export(data: bytes) -> list[Group]:
     """The groups of an exported file. Raises EtsError."""
     is_xml = data.decode(encoding_of(data), "replace").lstrip().startswith("<")  # XML declares its own encoding
     try:
-        groups = list(_xml(data) if is_xml else _csv(unicodedata.normalize("NFC", decode_export(data).text)))
+        groups = list(_xml(data) if is_xml else _csv(typed(decode_export(data).text)))
     except ValueError as error:
         raise EtsError(str(error)) from None
     if not groups:
@@ -146,7 +146,7 @@ def _xml(data: bytes) -> Iterator[Group]:
             self.groups: list[Group] = []
 
         def start(self, tag: str, attributes: Mapping[str, str]) -> None:
-            name = attributes.get("Name", "")
+            name = typed(attributes.get("Name", ""))
             self.names.append(name)
             if tag.rpartition("}")[2] == "GroupAddress" and "Address" in attributes:
                 ranges = [above for above in self.names[:-1] if above]
@@ -181,7 +181,7 @@ def _project(path: FilePath, password: str | None) -> list[Group]:
     from xknxproject.xknxproj import XKNXProj
 
     try:
-        project: Any = XKNXProj(path=path, password=password).parse()
+        project = _composed(XKNXProj(path=path, password=password).parse())
     except InvalidPasswordException:
         what = "the password is wrong" if password else "the project has a password: give --password-file"
         raise EtsError(what) from None
@@ -209,6 +209,15 @@ def _project(path: FilePath, password: str | None) -> list[Group]:
         )
         for text, group in project["group_addresses"].items()
     ]
+
+
+def _composed(part: Any) -> Any:
+    """Return a parsed project, or a part of one, with composed accents in all its texts."""
+    if isinstance(part, dict):
+        return {key: _composed(item) for key, item in part.items()}
+    if isinstance(part, list):
+        return [_composed(item) for item in part]
+    return typed(part) if isinstance(part, str) else part
 
 
 def _rooms(project: Mapping[str, Any]) -> dict[str, str]:

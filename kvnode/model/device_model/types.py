@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from kvnode.core.path import Path
+from kvnode.core.path import Path, typed
 from kvnode.model.kinds import DeviceType, device_types
 from kvnode.model.point import Point
 
@@ -78,7 +78,8 @@ class Names(NamedTuple):
 
 def words_of(*texts: object) -> str:
     """Join texts and path elements to words in lower case."""
-    return " ".join(re.findall(r"[^\W_]+", " ".join(map(str, texts)).lower()))
+    text = typed(" ".join(map(str, texts)))
+    return " ".join(re.findall(r"[^\W_]+", text.lower()))
 
 
 def main_of(group: Group, roles: Mapping[Path, PartRole]) -> Point | None:

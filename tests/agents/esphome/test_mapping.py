@@ -266,3 +266,12 @@ def test_the_domain_chooses_among_entities_of_one_name(step: int):
     }
     found = points({"porch": PORCH, **entries}, *infos)
     assert (found["sensor"].kind, found["switch"].kind) == ("power", "switch")
+
+
+def test_a_point_that_was_split_at_a_decomposed_accent_keeps_its_name():
+    door = api.SwitchInfo(name="Tu\u0308r")
+    assert list(parts(door)) == ["tür"]
+    announced, found = described(door, before={"names": {f"switch//{door.name}": "tu_r"}})
+    assert list(found) == ["tu_r"]
+    entries = {ROOT / "porch": PORCH, ROOT / P("porch.door"): {"entity": door.name, "dest": "home.door"}}
+    assert planned(Esphome(), Config(ROOT, entries | {MEMORY: {"announced": announced}})).plan.problems == ()

@@ -10,7 +10,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console
-from kvnode.core.path import Path
+from kvnode.core.path import Path, typed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_block, to_flow
@@ -37,7 +37,7 @@ def section_text(name: str, items: Mapping[Path, Any]) -> str:
 
 def _write_new(folder: FilePath, stem: str, text: str) -> FilePath:
     """Create STEM.yaml or, if that exists, STEM-2.yaml and so on. Raises OSError."""
-    stem = re.sub(r"[^\w-]", "-", stem)
+    stem = re.sub(r"[^\w-]", "-", typed(stem))
     file, number = folder / f"{stem}.yaml", 1
     while file.exists():
         number += 1

@@ -12,8 +12,9 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from kvagents.framework.toolbox.text import snake_case
 from kvnode.client import ABSENT, Change, Reading
-from kvnode.core.path import Path, PathError
+from kvnode.core.path import Path, PathError, typed
 from kvnode.model.device_model.functions import FUNCTIONS
 from kvnode.model.outcomes import unmarked
 from kvnode.model.sources import PartOf
@@ -23,19 +24,20 @@ if TYPE_CHECKING:
 
 MOST_LISTED: Final = 2_000
 USUAL_DEST: Final = Path(("home",))
+_MAX_NAME_CHARS: Final = 80
 _BETWEEN: Final = r"[\W_]+"
 _MISSED_WAKE_UPS: Final = 2.1
 
 
 def element_of(text: str) -> str:
     """Turn a name into a path element."""
-    return re.sub(r"[^\w]+", "_", text.strip().lower()[:80]).strip("_") or "value"
+    return snake_case(text.strip(), _MAX_NAME_CHARS).strip("_") or "value"
 
 
 def without_device(name: str, device: str) -> str:
     """Strip the device's name from the start of an entity's name."""
-    words = (re.escape(word) for word in re.split(_BETWEEN, device) if word)
-    return re.sub(f"(?i)^(?:{_BETWEEN})?{_BETWEEN.join(words)}(?:{_BETWEEN}|$)", "", name)
+    words = (re.escape(word) for word in re.split(_BETWEEN, typed(device)) if word)
+    return re.sub(f"(?i)^(?:{_BETWEEN})?{_BETWEEN.join(words)}(?:{_BETWEEN}|$)", "", typed(name))
 
 
 def free_path(parent: Path, name: str, taken: Container[object]) -> Path:

@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
+from kvagents.framework.toolbox.text import snake_case
 from kvagents.inv import fields
 from kvagents.inv.fields import HOSTS, NETS, VLANS, InventoryError
 from kvagents.inv.formats.merge import Merge
@@ -162,7 +163,7 @@ def _parse(file: str, text: str) -> tuple[Reader, list[tuple[int, Row]]]:
     lines = io.StringIO(text, newline=None).readlines()
     try:
         for number, delimiter, titles in csv_text.header_candidates(lines, MAX_TITLE_ROWS):
-            words = [re.sub(r"\W+", "_", title.lower()).strip("_") for title in titles]
+            words = [snake_case(title).strip("_") for title in titles]
             headings = [_HEADINGS.get(word, word) for word in words]
             if reader := next((one for needed, one in _TYPES if needed <= set(headings)), None):
                 rows = csv_text.rows(lines, delimiter, number)

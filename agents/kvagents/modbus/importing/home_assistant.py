@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from kvagents.framework.toolbox.text import snake_case
 from kvagents.modbus.descriptions import DescriptionError
 from kvagents.modbus.importing.draft import (
     Draft,
@@ -155,7 +156,7 @@ def _add(draft: Draft, platform: str, entity: Any) -> None:
         draft.left_out.append(f"{platform}: {why}")
         return
     title = str(entity.get("name", entity.get("address")))
-    path = re.sub(r"\W+", "_", title.lower()).strip("_") or "point"
+    path = snake_case(title).strip("_") or "point"
     try:
         points, lacking = points_of(platform, entity)
         for point in points.values():

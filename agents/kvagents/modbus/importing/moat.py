@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import PurePath
 from typing import Any, Final
 
+from kvagents.framework.toolbox.text import snake_case
 from kvagents.modbus.descriptions import DescriptionError
 from kvagents.modbus.importing.draft import (
     MAX_POINTS,
@@ -84,7 +85,7 @@ def from_moat(data: Mapping[Any, Any], file: PurePath, choices: Mapping[str, str
 
 
 def _path(keys: tuple[Any, ...]) -> str:
-    words = [re.sub(r"\W+", "_", str(key).lower()) for key in keys if key not in ("dev", "regs", "_")]
+    words = [snake_case(str(key)) for key in keys if key not in ("dev", "regs", "_")]
     return ".".join(words) or "value"
 
 

@@ -37,7 +37,7 @@ from kvagents.series.formats.detect import read_file
 from kvagents.series.tables import NEVER
 from kvagents.series.union import MS
 from kvnode.client import Change, Client
-from kvnode.core.path import ROOT, Path, PathError, Pattern
+from kvnode.core.path import ROOT, Path, PathError, Pattern, typed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.printable import printable
 
@@ -73,10 +73,11 @@ def _mapping(only: Sequence[str], renames: Sequence[str], to: Path | None) -> Ca
     patterns = patterns_of(only)
     if not all("=" in pair for pair in renames):
         raise click.UsageError("--map takes NAME=PATH, such as sensor.attic=home.attic.temp")
-    renamed = dict(pair.rsplit("=", 1) for pair in renames)
+    renamed = dict(typed(pair).rsplit("=", 1) for pair in renames)
 
     @cache
     def target(name: str) -> str | None:
+        name = typed(name)
         if name in renamed:
             return str(Path.parse(renamed[name]))
         if not name and not to:

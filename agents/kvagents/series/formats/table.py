@@ -19,7 +19,7 @@ from kvagents.series.formats.habits import Habits, Lines
 from kvagents.series.formats.header import Header, find_header
 from kvagents.series.formats.timeline import Timeline
 from kvagents.series.formats.titles import Title, holds_amounts, read_title, usual_spelling
-from kvnode.core.path import Path
+from kvnode.core.path import Path, typed
 
 _FACTORS: Final = {"K": 1e3, "Mil": 1e6, "Bil": 1e9}
 """Grafana's abbreviations for large numbers."""
@@ -152,8 +152,10 @@ def _unit_columns(header: Header, habits: Habits) -> dict[int, int]:
 
 def _name(path: str, labels: tuple[str, ...], title: Title) -> str:
     name = path or ("" if title.role == "value" else title.name)
+    name = typed(name)
     if not labels:
         return name
+    labels = tuple(map(typed, labels))  # the text of a path would escape a decomposed accent
     return f"{path}.{Path(labels)}" if path else str(Path((*labels, *filter(None, [name]))))
 
 
