@@ -10,7 +10,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.dbus.access import Address
-from kvagents.framework import Config, Failed, Machine, first_error, shown, values_below
+from kvagents.framework import Config, Failed, first_error, shown, values_below
 from kvagents.framework.cli.agent_names import check_agent_name
 from kvagents.framework.cli.console import (
     AgentGroup,
@@ -43,23 +43,27 @@ dbus: Final = AgentGroup(
 @click.argument("name", required=False)
 @click.argument("object", required=False)
 @click.option("--bus", metavar="ADDRESS", default="system", show_default=True, help="The bus.")
-@click.option("--secrets", type=FilePath, metavar="FILE", help="The file with the MQTT password.")
+@click.option("--secrets", type=FilePath, metavar="FILE", help="The file with the MQTT password or token.")
 async def _scan(console: Console, name: str | None, object: str | None, bus: str, secrets: FilePath | None) -> None:
     """List the devices of a GX device, or the services of a local bus. With NAME, list the items that match it, or the
     members of that service's OBJECT. Needs no node.
     """
     load_kind("dbus")
-    from kvagents.dbus.scan import scan
+    from kvagents.dbus.scan import ScanSecrets, scan
 
     with usage_errors("--bus"):
         address = Address.parse(bus)
     try:
-        rows = await scan(address, name, object, Machine(secrets.parent, secrets) if secrets else None)
+        rows = await scan(address, name, object, ScanSecrets(secrets.parent, secrets) if secrets else None)
     except (Failed, ExceptionGroup) as error:
         failure = first_error(error)
         if not isinstance(failure, Failed):
             raise
-        raise (click.UsageError if failure.code == "usage" else Unreachable)(failure.message) from None
+        if failure.code == "usage":
+            raise click.UsageError(failure.message) from None
+        if failure.code == "secrets" and secrets is None:
+            raise Unreachable(f"{failure.message}. Name the secrets file with --secrets") from None
+        raise Unreachable(failure.message) from None
     headings = [key.upper() for key in rows[0]] if rows else []
     console.show(headings, [([*map(_cell, row.values())], row) for row in rows], empty="nothing found")
 

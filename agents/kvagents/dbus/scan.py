@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from fnmatch import fnmatchcase
-from typing import Any
+from typing import Any, Final
 
 from dbus_fast import is_bus_name_valid
 
@@ -16,6 +17,19 @@ from kvagents.dbus.values import from_dbus, is_object_path
 from kvagents.framework import Failed, Machine
 
 Row = dict[str, Any]
+_HOUSE_SECTIONS: Final = ("dbus.house", "dbus")
+
+
+class ScanSecrets(Machine):
+    """Reads the secrets file of an agent, or the agent's part of a house's file."""
+
+    def secret(self, name: str) -> Mapping[str, Any]:
+        """See :meth:`Machine.secret`."""
+        for section in _HOUSE_SECTIONS:
+            entry = super().secret(section).get(name)
+            if isinstance(entry, dict):
+                return entry
+        return super().secret(name)
 
 
 async def scan(address: Address, name: str | None, path: str | None, machine: Machine | None) -> list[Row]:

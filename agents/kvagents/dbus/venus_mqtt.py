@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import math
+import ssl
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
@@ -17,6 +18,7 @@ import msgspec
 
 from kvagents.dbus.access import Address
 from kvagents.dbus.driver_probe import READS, DriverProbe
+from kvagents.dbus.refusals import explain_certificate, explain_closed_port, explain_refused_login
 from kvagents.dbus.values import from_dbus, to_variant
 from kvagents.dbus.venus import MAX_ITEMS, Venus, split_item
 from kvagents.framework import Failed, Lost, shown
@@ -56,14 +58,11 @@ class MqttVenus(Venus):
     @classmethod
     @asynccontextmanager
     async def open(cls, address: Address, secret: Mapping[str, Any]) -> AsyncIterator[Venus]:
-        """Connect, and read all items. `secret` may have ``user``, ``password`` and ``ca``."""
+        """Connect, and read all items. `secret` may have ``ca``, and ``user`` and ``password``, also a token's."""
         try:
             client = await _client(address, secret).__aenter__()
         except (aiomqtt.MqttError, OSError, UnicodeError) as error:
-            if isinstance(error, aiomqtt.MqttCodeError) and error.rc in _LOGIN_REFUSALS:
-                message = f"{address} refuses the login ({error.rc}); check its password in the secrets file"
-                raise Failed("secrets", message) from None
-            raise Failed("unreachable", f"cannot connect to {address}: {error}") from None
+            raise _connection_failure(address, secret, error) from None
         try:
             async with anyio.create_task_group() as tasks:
                 venus = cls(client, address)
@@ -239,17 +238,46 @@ class MqttVenus(Venus):
         return Lost("unreachable", f"lost the connection to {self._address}")
 
 
+def _connection_failure(address: Address, secret: Mapping[str, Any], error: Exception) -> Failed:
+    if isinstance(error, aiomqtt.MqttCodeError) and error.rc in _LOGIN_REFUSALS:
+        return Failed("secrets", explain_refused_login(address, _user(secret)))
+    message = f"cannot connect to {address}: {error}"
+    socket_error = error.__context__  # aiomqtt passes on only its text
+    if isinstance(socket_error, ssl.SSLCertVerificationError):
+        return Failed("secrets", f"{message}. {explain_certificate(address)}")
+    if isinstance(socket_error, ConnectionRefusedError):
+        return Failed("unreachable", f"{message}. {explain_closed_port(address)}")
+    return Failed("unreachable", message)
+
+
+def _user(secret: Mapping[str, Any]) -> str | None:
+    """Return the user to log in as, or None without a password. Only a token needs a particular one."""
+    return str(secret.get("user", "kvnode")) if "password" in secret else None
+
+
+class _TlsSocket(ssl.SSLSocket):
+    """Closes itself if its handshake fails. paho leaves that to the garbage collector."""
+
+    def do_handshake(self, block: bool = False) -> None:
+        try:
+            super().do_handshake(block)
+        except OSError:
+            self.close()
+            raise
+
+
 def _client(address: Address, secret: Mapping[str, Any]) -> aiomqtt.Client:
     tls = None
     if address.transport == "mqtts":
         tls = context_from_secrets(secret.get("ca"))
         tls.check_hostname = secret.get("check_hostname") is not False
-    has_login = "password" in secret
+        tls.sslsocket_class = _TlsSocket
+    user = _user(secret)
     return aiomqtt.Client(
         address.host,
         address.port,
-        username=str(secret.get("user", "kvnode")) if has_login else None,
-        password=str(secret["password"]) if has_login else None,
+        username=user,
+        password=None if user is None else str(secret["password"]),
         tls_context=tls,
         timeout=TIMEOUT_S,
         socket_options=[DISCARD_AT_CLOSE],

@@ -254,7 +254,7 @@ async def test_tls_and_password(tls_broker, tmp_path):
     secret = {"password": "right", "ca": str(tmp_path / "cert"), "check_hostname": False}
     async with MqttVenus.open(tls_broker, secret) as venus:
         assert venus.items["battery/512/Soc"] == 62
-    with pytest.raises(Failed, match=r"authori.*secrets file"):
+    with pytest.raises(Failed, match="Check the password in the secrets file"):
         await MqttVenus.open(tls_broker, secret | {"password": "wrong"}).__aenter__()
 
 
