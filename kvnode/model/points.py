@@ -24,6 +24,7 @@ from kvnode.data.text.spelling import did_you_mean
 from .about import About
 from .device_model.functions import whole_of
 from .device_model.lookup import DeviceLookup
+from .device_model.model import Device
 from .device_model.thermostats import RANGE, SETPOINT
 from .groups import Group, group_of
 from .kinds import DeviceType
@@ -162,6 +163,10 @@ class Points:
     def is_point(self, path: Path) -> bool:
         """Return True if an agent provides the value at `path`, or an annotation describes it."""
         return path in self.sources or self.abouts.get(path, _NO_ABOUT).describes_a_value
+
+    def owner(self, path: Path) -> Device | None:
+        """Return the device that the point at `path` is a part of, with the parts beside and below that point."""
+        return self._lookup.owner(path) if self.is_point(path) else None
 
     def main_of(self, path: Path) -> Path:
         """Return the point that `path` stands for: itself, a device's main part, or the part that it names."""

@@ -51,6 +51,10 @@ class DeviceLookup:
         """Return True if an agent provides a value at or below a path."""
         return any(path in self._points.sources for path in self._points_in(top))
 
+    def owner(self, point: Path) -> Device | None:
+        """Return the device of a point, as far as its parts lie beside or below that point."""
+        return self._below(point.parent).owner(point) or self._below(point).owner(point)
+
     def part_at(self, path: Path) -> Part | None:
         """Return the part that a path stands for although it lies elsewhere: ``lamp``, or ``lamp.brightness``."""
         if not path or path in self._points.sources or not self.may_have_device(path):

@@ -119,6 +119,9 @@ class Publisher:
             self._admission.problem(message.source, "not_cleared", why)
             if item.answer is not None:
                 item.answer(0)
+        elif is_typed and typed.is_ignored(path, message.payload):
+            if item.answer is not None:
+                item.answer(0)
         elif is_typed and typed.is_event(path):
             value = typed.value(path, message.payload)
             self._admission.check_rights(item, [Put(path, value)])

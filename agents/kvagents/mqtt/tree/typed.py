@@ -23,6 +23,7 @@ from kvagents.mqtt.tree.groups import GroupTopics
 from kvagents.mqtt.tree.paths import topic_of
 from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
+from kvagents.mqtt.tree.stops import StopRequest, is_stop_word, stop_request
 from kvnode.building.access.child_guard import RULE_STATES
 from kvnode.client import Change, Del, Put, Refused
 from kvnode.client.points import disabled_refusal, group_writes
@@ -130,11 +131,12 @@ class TypedValues:
 
         Raises ValueError.
         """
+        if (stop := self._stop_request(path, payload)) is not None:
+            if stop.button is None:
+                raise ValueError(f"{stop.target} cannot stop")
+            return self.writes(stop.button, b"true")
         path = self.addressee(path)
         group = self._points.group(path)
-        if group is not None and group.kind in ("cover", "move") and payload == STOP.encode():
-            top = path if self._points.point(path).about.members else path.parent
-            return self.writes(top / (STOP,), b"true")  # Home Assistant has one topic for open, close and stop
         if group is not None:
             value = self._parsed(group.paths[0] if group.points else path, payload)
             try:
@@ -149,6 +151,18 @@ class TypedValues:
         if self._points.is_disabled(point):
             raise ValueError(disabled_refusal(point, source).message)
         return [Put(source.set, as_written(self._points.point(point), self._parsed(point, payload)))]
+
+    def is_ignored(self, path: Path, payload: bytes) -> bool:
+        """Return True for a message that is accepted without effect: a stop for slats that cannot stop."""
+        stop = self._stop_request(path, payload)
+        return stop is not None and stop.is_ignored
+
+    def _stop_request(self, path: Path, payload: bytes) -> StopRequest | None:
+        if not is_stop_word(payload):
+            return None
+        addressee = self.addressee(path)
+        point = self._commanded.get(addressee) or self._points.commanded(addressee, STOP)
+        return stop_request(self._points, point)
 
     def is_command(self, path: Path, writes: Sequence[Put | Del]) -> bool:
         """Return True if the writes for a message at `path` go to a device."""
