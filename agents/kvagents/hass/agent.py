@@ -248,8 +248,8 @@ class _Run:
         if not wanted:
             return
         for device in self._view.devices:
-            for entity in device.entities:
-                path, source = entity.value.path, entity.value.source
+            for value in device.values:
+                path, source = value.path, value.source
                 if value_topic(path) not in wanted:
                     continue
                 found = await reading_at(self._link.kv, path)

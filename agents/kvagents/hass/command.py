@@ -164,14 +164,14 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
         await _change(console, client, root, {**attributes, "enabled": True})
         view = await _view(client, await _spec(client, agent))
         is_running = await _runs(client, agent)
-    entities = sum(len(device.entities) for device in view.devices)
-    text = f"Home Assistant shows {counted(entities, 'value')} of {counted(len(view.devices), 'device')}"
+    values = sum(len(device.values) for device in view.devices)
+    text = f"Home Assistant shows {counted(values, 'value')} of {counted(len(view.devices), 'device')}"
     if not is_running:
         text = f"{text} as soon as the agent runs: {how_to_run('hass', agent)}"
     skipped = [str(item.path) for item in view.hidden if item.lacks_kind]
     if skipped:
         text = f"{text}\n{_skipped_text(skipped)}"
-    counts = {"entities": entities, "devices": len(view.devices)}
+    counts = {"entities": values, "devices": len(view.devices)}
     console.answer({"agent": agent, **counts, "running": is_running, "skipped": skipped}, text)
 
 
@@ -299,8 +299,8 @@ async def _check(console: Console, agent: str) -> int:
         view = await _view(client, await _spec(client, agent))
         found = await problems_of(client, view, agent, datetime.now(UTC))
     rows = [{"about": item.about, "message": item.message} for item in found]
-    entities = counted(sum(len(device.entities) for device in view.devices), "value")
-    summary = f"no problems; Home Assistant shows {entities}"
+    values = counted(sum(len(device.values) for device in view.devices), "value")
+    summary = f"no problems; Home Assistant shows {values}"
     if view.opt_in:
         summary = f"{summary}\n{opt_in_advice(view.opt_in)}"
     console.show({"ABOUT": "about", "PROBLEM": "message"}, rows, empty=summary)

@@ -29,5 +29,9 @@ def show(
 
 
 def entities(devices: list[HassDevice]) -> dict[str, dict[str, Any]]:
-    """The configurations of all entities, by the text of the path of their values."""
-    return {str(entity.value.path): entity.config for device in devices for entity in device.entities}
+    """The configurations of all entities, by the text of the path of their values. Of several, the first counts."""
+    configs: dict[str, dict[str, Any]] = {}
+    for device in devices:
+        for entity in device.entities:
+            configs.setdefault(str(entity.value.path), entity.config)
+    return configs

@@ -41,6 +41,12 @@ def test_a_group_of_blinds_can_be_stopped_and_tilted():
     assert (cover["cmd_t"], cover["pl_stop"], cover["tilt_cmd_t"]) == ("kv/home/all", "stop", "kv/home/all/tilt")
 
 
+def test_a_single_blind_offers_to_stop_if_it_can_and_keeps_its_button():
+    blinds = entities(grouped("cover", BLIND, {"position": "cover", "tilt": "percent"}))
+    assert (blinds["home.a.position"]["pl_stop"], blinds["home.a.stop"]["p"]) == ("stop", "button")
+    assert blinds["home.b.position"]["pl_stop"] is None
+
+
 def test_modes_that_home_assistant_lacks_are_translated_both_ways():
     options = ["off", "eco", 'grün" }} {{ 1']
     points = house({"home.tank": "climate", "home.tank.setpoint": "setpoint"}, {"home.tank": {"options": options}})

@@ -80,6 +80,10 @@ class House:
             for host in self.hosts:
                 host.kill()
 
+    def broker_logs(self) -> str:
+        """Return all that the brokers have logged."""
+        return "".join((host.folder / f"{host.name}.mqtt.log").read_text() for host in self.hosts)
+
     def _node(self) -> str:
         return next(host.node.listen for host in self.hosts if host.node.is_running)
 

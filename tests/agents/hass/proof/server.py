@@ -160,16 +160,19 @@ class HomeAssistant:
 
     def call(self, service: str, path: str, **data: Any) -> None:
         """Have something done with the value at `path`, as the dashboard does."""
-        self.post(f"/api/services/{service.replace('.', '/')}", {"entity_id": self.entity(path), **data})
+        domain, _, name = service.partition(".")
+        self.post(f"/api/services/{domain}/{name}", {"entity_id": self.entity(path, domain), **data})
 
-    def entity(self, path: str) -> str | None:
-        """Its name for the value at `path`, if it shows that."""
-        ids = {found["unique_id"]: found["entity_id"] for found in self.command("config/entity_registry/list")}
-        return ids.get(f"kv_{path}")
+    def entity(self, path: str, domain: str = "") -> str | None:
+        """Its name for the value at `path`, if it shows that. `domain` chooses among several entities."""
+        for registered in self.command("config/entity_registry/list"):
+            if registered["unique_id"] == f"kv_{path}" and registered["entity_id"].startswith(domain):
+                return str(registered["entity_id"])
+        return None
 
-    def state(self, path: str) -> dict[str, Any]:
+    def state(self, path: str, domain: str = "") -> dict[str, Any]:
         """All that it knows of the value at `path`; nothing if it does not show it."""
-        entity = self.entity(path)
+        entity = self.entity(path, domain)
         states: list[dict[str, Any]] = self.get("/api/states")
         return next((found for found in states if found["entity_id"] == entity), {"state": None, "attributes": {}})
 

@@ -17,6 +17,7 @@ from tests.agents.hass.proof.network import only_loopback
 from tests.agents.hass.proof.server import HomeAssistant, name_hosts
 
 pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(1_800)]
+COVER_CAN_STOP = 8
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +47,7 @@ def house(release, network, tmp_path_factory) -> Iterator[House]:
 def hass(release, house, tmp_path_factory) -> Iterator[HomeAssistant]:
     """New, told nothing but the four fields."""
     name_hosts(release)
-    made = HomeAssistant(release, tmp_path_factory.mktemp("hass"))
+    made = HomeAssistant(release, tmp_path_factory.mktemp("hass"), "energy:\n")
     with made.running():
         made.onboard()
         made.add_mqtt(NAME, PORT)
@@ -134,6 +135,48 @@ def test_a_fan_is_switched_and_its_speed_set(house: House, hass: HomeAssistant):
     hass.says("home.gym.fan", percentage=60)
     hass.call("fan.turn_off", "home.gym.fan")
     house.wait_for("home.gym.set.fan", False)
+
+
+def test_slats_are_stopped_if_the_blind_can_stop(house: House, hass: HomeAssistant):
+    house.add("home.study.blind.stop", ABSENT, "button", "home.study.blind.stop.set")
+    for blind in ("home.study.blind", "home.study.shade"):
+        house.add(blind, ABSENT, "cover", f"{blind}.set")
+        house.add(f"{blind}.tilt", ABSENT, "percent", f"{blind}.tilt.set")
+        house.write({blind: 100, f"{blind}.tilt": 50})
+    hass.shows({"home.study.blind": "open", "home.study.shade": "open", "home.study.blind.stop": "unknown"})
+    for blind in ("home.study.shade", "home.study.blind"):
+        hass.says(blind, current_tilt_position=50)
+        hass.call("cover.set_cover_tilt_position", blind, tilt_position=30)
+        hass.call("cover.stop_cover_tilt", blind)
+    house.wait_for("home.study.blind.stop.set", True)
+    house.wait_for("home.study.blind.tilt.set", 30)
+    house.wait_for("home.study.shade.tilt.set", 30)
+    assert "refused" not in house.broker_logs()
+
+    house.write({"home.study.blind.stop.set": ABSENT})
+    hass.call("cover.stop_cover", "home.study.blind")
+    house.wait_for("home.study.blind.stop.set", True)
+    assert not hass.state("home.study.shade")["attributes"]["supported_features"] & COVER_CAN_STOP
+
+
+def test_a_settable_meter_reaches_the_energy_dashboard(house: House, hass: HomeAssistant):
+    meter = "home.grid.import"
+    house.add(meter, 1200.5, "energy", stale_after=660)
+    hass.shows({meter: "1200.5"})
+    sensor = hass.entity(meter)
+
+    house.add(meter, 1_200_000.5, "energy", f"{meter}.set", stale_after=660)
+    hass.until(lambda: hass.state(meter, "number")["state"] == "1200000.5")
+    hass.until(lambda: hass.state(meter, "sensor")["state"] == "1200000.5")
+    assert hass.entity(meter, "sensor") == sensor, "so its statistics go on"
+    offered = hass.command("recorder/list_statistic_ids", statistic_type="sum")
+    assert sensor in [statistic["statistic_id"] for statistic in offered]
+    hass.command("energy/save_prefs", device_consumption=[{"stat_consumption": sensor}])
+    (issues,) = hass.command("energy/validate")["device_consumption"]
+    assert {issue["type"] for issue in issues} <= {"statistics_not_defined"}  # they are compiled every five minutes
+
+    hass.call("number.set_value", meter, value=1_200_100)
+    house.wait_for(f"{meter}.set", 1_200_100)
 
 
 def test_buttons_and_choices(house: House, hass: HomeAssistant):
