@@ -114,7 +114,7 @@ def hosts(tmp_path: Path, store: Path) -> Iterator[dict[str, Host]]:
         try:
             made["attic"] = Host(podman, tmp_path / "attic", "/dev/ttyUSB0", cable.ports[0])
             made["cellar"] = Host(podman, tmp_path / "cellar")
-            made["shed"] = Host(podman, tmp_path / "shed", "/dev/ttyAMA0", cable.ports[1])
+            made["shed"] = Host(podman, tmp_path / "shed", "/dev/serial0", cable.ports[1])
             for host in made.values():
                 eventually(host, "systemctl is-active multi-user.target")
             yield made
@@ -181,7 +181,7 @@ def check_clock(host: Host) -> None:
 
 def check_doctor(shed: Host) -> None:
     """Give the serial port to a login prompt and the broker's port to another program, and mend both as told."""
-    prompt = "[Service]\nExecStart=/bin/sh -c 'exec sleep 1000 < /dev/ttyAMA0'\n"
+    prompt = "[Service]\nExecStart=/bin/sh -c 'exec sleep 1000 < /dev/serial0'\n"
     (shed.root / "root/old-getty@.service").write_text(prompt)
     shed("mv old-getty@.service /run/systemd/system")
     old = "[Service]\nExecStart=/usr/bin/python3 -m http.server -b 127.0.0.1 -d /var/tmp 1883\n"
