@@ -26,6 +26,7 @@ from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data.schemas import read_schema
 from kvnode.data.subtrees import ABOUT
+from kvnode.data.text.scalars import unpadded
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.about import About
 from kvnode.model.applied import FILES, RECORD
@@ -51,6 +52,7 @@ LABELS: Final[Mapping[str, type]] = {
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
 MISSING: Final = "missing"
 _FLAGS: Final = ("set", MISSING, *(key for key, sort in LABELS.items() if sort is bool))
+_LIMITS: Final = ("min", "max", "step")
 _EXPECTED: Final = {str: "text", list: "a list", bool: "true or false", Real: "a number"}
 _CHOICES: Final[Mapping[str, Collection[str]]] = {"type": device_types(), "role": tuple(PartRole)}
 _DERIVED: Final = ("dest", "src", "state")
@@ -191,6 +193,7 @@ class _Compiler:
     def _value(self, text: str, item: Item) -> None:
         path, given = _path(text), _attributes(item.value)
         given = given | {key: word for key in _FLAGS if (word := word_of(given.get(key))) is not None}
+        given |= {key: unpadded(given[key]) for key in _LIMITS if key in given}
         if "set" in path:
             raise Mistake("a value cannot have an element 'set', which is for commands")
         if path[0] in ("@", "agent"):
@@ -413,7 +416,7 @@ def _check_limits(given: Mapping[str, Any]) -> None:
     if "min" in given and given.get("max", given["min"]) < given["min"]:
         raise Mistake(f"it is below min, which is {given['min']}", "max")
     kind = kinds().get(given.get("kind", ""))
-    for key in ("min", "max", "step"):
+    for key in _LIMITS:
         if key in given and kind is not None and kind.type != "number" and kind.name != "week":
             raise Mistake(f"a value of the kind {kind.name} is not a number", key)
 

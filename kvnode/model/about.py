@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from kvnode.core.path import Path, PathError
+from kvnode.data.text.scalars import unpadded
 from kvnode.data.text.times import DurationError, parse_duration
 
 HELPERS: Final = Path(("home", "helpers"))
@@ -68,7 +69,8 @@ class About:
         """Parse an entry, treating invalid fields as unset."""
         if not isinstance(value, Mapping):
             return cls()
-        digits, options = value.get("digits"), value.get("options")
+        digits = unpadded(value.get("digits"))
+        options = value.get("options")
         step = _number(value.get("step"))
         return cls(
             name=_text(value.get("name")),
@@ -100,7 +102,8 @@ def _flag(value: Any) -> bool | None:
 
 
 def _number(value: Any) -> float | None:
-    return value if type(value) is int or (type(value) is float and math.isfinite(value)) else None
+    number = unpadded(value)
+    return number if type(number) is int or (type(number) is float and math.isfinite(number)) else None
 
 
 def _text(value: Any) -> str | None:

@@ -17,6 +17,7 @@ from datetime import time
 from typing import Any, Final, Self
 
 from kvnode.data.checking.bounded_schema import shown as summary
+from kvnode.data.text.scalars import is_zero_padded, unpadded
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.times import DurationError, parse_duration
 
@@ -159,6 +160,8 @@ class Domain:
         for option in self.options:
             if option.lower() == str(value).strip().lower() or (meaning is not None and word_of(option) is meaning):
                 return option
+        if is_zero_padded(value) and str(unpadded(value)) in self.options:
+            return unpadded(value)
         raise _misfit(f"one of {', '.join(self.options)}", value, did_you_mean(str(value), self.options))
 
     def _boolean(self, value: Any) -> bool:
@@ -166,8 +169,9 @@ class Domain:
         words = {**WORDS, false: False, true: True, "0": False, "1": True}
         if isinstance(value, str) and value.strip().lower() in words:
             return words[value.strip().lower()]
-        if isinstance(value, (int, float)) and value in (0, 1):
-            return bool(value)
+        number = unpadded(value)
+        if isinstance(number, (int, float)) and number in (0, 1):
+            return bool(number)
         raise _misfit(f"{true} or {false}", value, did_you_mean(str(value), words))
 
     def _number(self, value: Any) -> Any:

@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final, Self
 
+from kvnode.data.text.scalars import unpadded
 from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
 
 from .kinds import kind
@@ -159,7 +160,7 @@ def _number(text: str, field: Field) -> float:
     to_stored = conversion(shown_unit, domain.unit, is_difference=domain.is_difference)
     unlimited = replace(domain, min=-math.inf, max=None, step=None)
     try:
-        value = parse_value(plain)
+        value = unpadded(parse_value(plain))
         number: float | None = unlimited.fit(to_stored(value) if to_stored else value)
     except (ValueTextError, Misfit):
         raise _misfit(f"a number in {shown_unit}" if shown_unit else "a number", text) from None

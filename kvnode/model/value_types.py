@@ -149,6 +149,11 @@ class TypeIndex:
             return list(found)
         return [entry for entry in found if entry.pattern.prefix and not path.is_below(TYPES)]
 
+    def accepts(self, path: Path, value: Any) -> bool:
+        """Return True if `value` fits all types of `path`."""
+        steps = steps_for(len(pack(value)))
+        return all(entry.problem(value, Budget(steps)) is None for entry in self.of(path, path.key))
+
 
 def steps_for(size: int) -> int:
     """Return the budget for checking a value of `size` bytes."""

@@ -341,6 +341,7 @@ class Site:
 
 def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
     """Read a site and list its problems. Any problem disables the whole site, since all parts share a fuse."""
+    config = checker_for(SCHEMA).in_seconds(config)
     problems = checker_for(SCHEMA).problems(config)
     if problems or not config.own(config.root).get("enabled", True):
         return None, problems

@@ -22,6 +22,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from kvagents.framework import is_number
+from kvnode.data.text.scalars import unpadded
 from kvnode.model.kinds import Kind, kinds
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ _THREE_LEVELS: Final = re.compile(r"(3[01]|[0-2]?[0-9])/([0-7])/(25[0-5]|2[0-4][
 _OF_DEVICES: Final = ("3.007", "3.008", "17.001", "18.001", "20.102", "232.600")
 """The usual types that no kind has: those of dimmers, blinds, scenes, thermostats and colours."""
 _NUMBER: Final = re.compile(r"(?:DPS?T[- ]?)?(\d+)(?:[.-](\d+))?", re.IGNORECASE)
+_TEXT: Final = "16"
 _BINARY: Final = "1"
 _USUAL: Final = {
     "1.001": "switch",
@@ -141,6 +143,11 @@ class Datapoint:
         """True for the one-bit types."""
         return self.number.partition(".")[0] == _BINARY
 
+    @property
+    def is_text(self) -> bool:
+        """True for the types that carry text."""
+        return self.number.partition(".")[0] == _TEXT
+
     def decode(self, payload: Payload) -> Any:
         """Decode a payload. Raises ValueError."""
         if self.is_binary:
@@ -160,6 +167,8 @@ class Datapoint:
 
         from kvagents.knx.payloads import encoded
 
+        if not self.is_text:
+            value = unpadded(value)
         if self.is_binary:
             if not isinstance(value, (bool, int)) or value not in (0, 1):
                 raise ValueError(f"expected true or false, not {value!r}")

@@ -17,6 +17,7 @@ from kvnode.cli.settings import settings_of
 from kvnode.codec.values import MAX_JSON_CHARS
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.core.ticks import Dot, check_name, is_incarnation
+from kvnode.data.text.scalars import unpadded
 from kvnode.data.text.times import age
 from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
 from kvnode.data.text.wildcards import star_advice
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from kvnode.client import Reading
 
 
-_LEADING_ZERO: Final = re.compile(r"0[0-9]+")
 _ACK: Final = re.compile(r"memory|disk|all|peer:[1-9][0-9]{0,3}")
 
 
@@ -95,7 +95,7 @@ def _ack_level(text: str) -> str:
 def _number(text: str) -> float:
     """Parse a finite number. Integers are not converted to floats."""
     with suppress(ValueTextError):
-        number = parse_value(text)
+        number = unpadded(parse_value(text))
         if type(number) is int or (type(number) is float and math.isfinite(number)):
             return number
     raise ValueError(f"{text!r} is not a number such as 3 or -0.5")
@@ -160,8 +160,6 @@ async def value_of(text: str, as_text: bool) -> Any:
             text = text.removesuffix("\n").removesuffix("\r")
         elif not text.strip():  # an earlier command in the pipeline has probably failed
             raise usage("standard input is empty; write null as null, and empty text as '\"\"'")
-        elif _LEADING_ZERO.fullmatch(text.strip()):
-            complain("the input is read as a number, without its leading zeros; add --string, or kv get --format json")
     with reported(ValueTextError):
         return parse_text(text) if as_text else parse_value(text)
 

@@ -18,6 +18,7 @@ from kvnode.cli.output.progress import Progress
 from kvnode.cli.output.render import full_value, short_value
 from kvnode.core.path import Path
 from kvnode.data.catching_up import catching_up
+from kvnode.data.text.scalars import is_zero_padded, unpadded
 from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
@@ -70,9 +71,17 @@ async def wait(
         value = await _wait(console, path, OMITTED, "have a value")
     else:
         wanted = await value_of(equals, as_text)
-        value = await _wait(console, path, wanted, f"be {short_value(wanted)}")
+        goal = f"be {short_value(wanted)}"
+        if is_zero_padded(wanted) and not as_text:
+            wanted = partial(_is_spelled, wanted)
+        value = await _wait(console, path, wanted, goal)
     out = console.output()
     out.one(to_data(value), lambda: full_value(value, terminal=out.terminal))
+
+
+def _is_spelled(padded: str, value: Any) -> bool:
+    """Return True if a value is the text `padded`, such as ``050``, or the number that it spells."""
+    return not isinstance(value, bool) and value in (padded, unpadded(padded))
 
 
 async def _wait(console: Console, path: Path, wanted: Any, goal: str) -> Any:

@@ -7,9 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 import anyio
+from msgspec.structs import replace
 
 from kvnode.cli.connecting.session import AUTHOR, WRITE_GRACE_S, CommandSession
 from kvnode.cli.entries.loaded_counters import LoadedCounters
+from kvnode.cli.entries.typed_numbers import TypedNumbers
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.halfway import portion
 from kvnode.cli.inputs.lines import Item
@@ -69,6 +71,7 @@ class Loader:
         self._refused: Final = refused
         self._importer: Final = importer
         self._counters: Final = LoadedCounters()
+        self._numbers: Final = TypedNumbers(link)
         self._saved: SavedValues | None = None
         self._items: dict[Path, Item] = {}
         """Invariant: either all or none of them are saved values, since a batch has one author."""
@@ -91,6 +94,9 @@ class Loader:
             await self.flush()
         if item.saved_by is not None and not await self._admit(item):
             return
+        value = await self._numbers.fitted(item.path, item.value)
+        if value is not item.value:
+            item = replace(item, value=value, packed=pack(value))
         self._counters.note(item)
         self._items[item.path] = item
         self._size += len(item.packed)

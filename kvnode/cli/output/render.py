@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from typing import Any, Final, TextIO
 
 from kvnode.data.text.printable import ANY_CONTROL, printable
+from kvnode.data.text.scalars import is_zero_padded
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 
 _LINE: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)
@@ -33,7 +34,10 @@ def canonical_json(value: Any) -> str:
 
 
 def short_value(value: Any) -> str:
-    """Format a value on one line. Text is quoted unless ``kv set`` would read it back unchanged."""
+    """Format a value on one line. Text is quoted unless ``kv set`` would read it back unchanged.
+
+    A text such as ``0042`` is quoted all the same, since a reader or a spreadsheet would take it for a number.
+    """
     if isinstance(value, str) and value and _reads_as_itself(value):
         return value
     data = to_data(value)
@@ -41,7 +45,7 @@ def short_value(value: Any) -> str:
 
 
 def _reads_as_itself(text: str) -> bool:
-    if text[0] in "\"'" or ANY_CONTROL.search(text):
+    if text[0] in "\"'" or ANY_CONTROL.search(text) or is_zero_padded(text):
         return False
     if text[0].isalpha() and text[-1].isalnum() and len(text) > len("false"):  # no constant, number or JSON
         return True

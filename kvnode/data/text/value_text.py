@@ -2,7 +2,8 @@
 
 A value is JSON if it parses as JSON; otherwise it is a plain scalar of YAML 1.2, core schema (YAML 1.2.2, section
 10.3.2): null, a boolean, an integer, a float, or - everything else - text. So ``on``, ``12:30`` and ``2026-01-01``,
-which YAML 1.1 reads as other types, are text, and so is ``1_000``. docs/reference/values.md has the table of results.
+which YAML 1.1 reads as other types, are text, and so are ``1_000`` and ``0042``.
+docs/reference/values.md has the table of results.
 
 Types that JSON lacks are tagged as in :mod:`kvnode.codec.values`: ``{"$bytes": "aGk="}``, ``{"$time": ...}`` and so on.
 Collections and quoted text are JSON only: input that starts with ``{``, ``[`` or ``"`` and is not JSON is an error,

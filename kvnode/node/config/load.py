@@ -21,6 +21,7 @@ import msgspec
 from kvnode.core.path import PathError
 from kvnode.data.checking.conforms import Mistake, mistakes
 from kvnode.data.checking.durations import read_durations
+from kvnode.data.checking.padded_numbers import read_padded_numbers
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.scalars import ScalarError, plain_scalar
 from kvnode.data.text.wildcards import star_advice
@@ -75,6 +76,7 @@ def load(
     if file is not None:
         sources.insert(0, _file_source(file))
     for source in sources:
+        source.document = read_padded_numbers(source.document, read_schema("node"))
         source.document = read_durations(source.document, read_schema("node"))
     errors = [line for source in sources for line in _schema_errors(source)]
     if errors:

@@ -120,6 +120,7 @@ class Plant:
 
 def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
     """Read a plant and list its problems. Any problem rejects it all: the faulty part may be needed to shed heat."""
+    config = checker_for(SCHEMA).in_seconds(config)
     problems = checker_for(SCHEMA).problems(config)
     if problems or not config.own(config.root).get("enabled", True):
         return None, problems

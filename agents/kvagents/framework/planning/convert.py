@@ -16,12 +16,13 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvnode.data.text.scalars import unpadded
 from kvnode.model.kinds import kinds
 from kvnode.model.literals import Domain, Misfit, word_of
 from kvnode.model.units import unit_in_force
@@ -70,6 +71,8 @@ class Converter:
     expr: Expression | None = None
     digits: int | None = None
     inverse: Expression | None = None
+    takes_text: bool = field(default=True, compare=False)
+    """False if the device takes no text, so that a command such as ``050`` can only be a number."""
 
     def to_tree(self, raw: Any) -> Any:
         """Convert a device value to a tree value."""
@@ -85,6 +88,8 @@ class Converter:
 
     def to_device(self, value: Any) -> Any:
         """Convert a tree value to a device value."""
+        if self._wants_number(value):
+            value = unpadded(value)
         raw = _evaluated(self.inverse, value)
         if self.is_linear:
             raw = _whole((_number(raw) - self.offset) / self.scale)
@@ -95,6 +100,12 @@ class Converter:
             is_word = _key(raw) not in table and _key(word_of(raw)) in table.keys() & {"true", "false"}
             raw = _typed(_look_up(table, _key(word_of(raw) if is_word else raw)))
         return raw
+
+    def _wants_number(self, command: Any) -> bool:
+        """Return False if a command such as ``050`` may be meant as text."""
+        if self.pairs:
+            return command not in self.results
+        return not self.takes_text or self.is_linear or bool(self.curve) or self.inverse is not None
 
     @property
     def results(self) -> tuple[Any, ...]:
@@ -122,7 +133,7 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text
     The schema has already checked the types. Raises :class:`AttributeProblem` for other mistakes.
     """
     if _ATTRIBUTES.isdisjoint(attributes):
-        return IDENTITY
+        return IDENTITY if takes_text else Converter(takes_text=False)
     scale = float(attributes.get("scale", 1.0))
     if scale == 0.0:
         raise AttributeProblem("scale", "0 would make all values equal; expected a factor such as 0.1")
@@ -131,6 +142,8 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text
     if domain.type in ("boolean", "number") and attributes.keys().isdisjoint({"scale", "offset", "expr"}):
         with suppress(Misfit):  # the plan reports it
             pairs = tuple((key, domain.fit(value) if isinstance(value, str) else value) for key, value in pairs)
+    elif not attributes.keys().isdisjoint({"scale", "offset"}):
+        pairs = tuple((key, unpadded(value)) for key, value in pairs)
     keys = {key for key, _ in pairs}
     meant = tuple((_meant(key), value) for key, value in pairs if _meant(key) not in keys)
     pairs = meant + pairs if takes_text else pairs + meant  # a command takes the last key that has its value
@@ -139,7 +152,16 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text
         raise AttributeProblem(
             "inverse", "values also go to the device, so expr needs an inverse, such as value * 10 for value / 10"
         )
-    return Converter(pairs, curve, scale, float(attributes.get("offset", 0.0)), expr, attributes.get("digits"), inverse)
+    return Converter(
+        pairs=pairs,
+        curve=curve,
+        scale=scale,
+        offset=float(attributes.get("offset", 0.0)),
+        expr=expr,
+        digits=attributes.get("digits"),
+        inverse=inverse,
+        takes_text=takes_text,
+    )
 
 
 def from_celsius(converter: Converter, unit: str | None) -> Converter:

@@ -17,6 +17,7 @@ from kvagents.framework.planning.config import Config, Problem
 from kvnode.core.path import Path
 from kvnode.data.checking.conforms import conforms, mistakes, without_annotations
 from kvnode.data.checking.durations import DURATION, duration_hint, has_durations, read_durations
+from kvnode.data.checking.padded_numbers import read_padded_numbers
 from kvnode.data.schemas import read_schema
 from kvnode.data.system.redact import URL
 from kvnode.data.text.spelling import did_you_mean
@@ -38,12 +39,19 @@ class Checker:
         self._durations = {key: rule for key, rule in self._schema["properties"].items() if has_durations(rule)}
 
     def in_seconds(self, config: Config) -> Config:
-        """Return the configuration with seconds in place of durations such as ``2 h``. Call it before a check."""
+        """Return the configuration with numbers in place of ``2 h`` and ``0042``. Call it before a check."""
         changed = {}
         for path in config:
-            if seconds := self.durations(config.own(path)):
-                changed[path] = {**config.own(path), **seconds}
+            if numbers := self._numbers(config.own(path)):
+                changed[path] = {**config.own(path), **numbers}
         return config.with_entries(changed) if changed else config
+
+    def _numbers(self, entry: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the attributes that have a duration or a zero-padded number as text, with numbers in their place."""
+        properties = self._schema["properties"]
+        read = {key: read_padded_numbers(value, properties[key]) for key, value in entry.items() if key in properties}
+        changed = {key: value for key, value in read.items() if value is not entry[key] and value != entry[key]}
+        return changed | self.durations(read)
 
     def durations(self, entry: Mapping[str, Any]) -> dict[str, Any]:
         """Return the attributes that have a duration as text, with seconds in its place."""
@@ -57,7 +65,7 @@ class Checker:
             for key, text in entry.items()
             if isinstance(text, str) and key in self._rules
         }
-        return self.durations(entry) | {key: meaning for key, meaning in meanings.items() if meaning is not None}
+        return self._numbers(entry) | {key: meaning for key, meaning in meanings.items() if meaning is not None}
 
     def problems(self, config: Config) -> list[Problem]:
         """Return the problems of all entries, in path order."""

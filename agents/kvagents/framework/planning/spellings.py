@@ -6,7 +6,7 @@ import re
 from typing import Any, Final
 
 from kvagents.framework.planning.deadband import is_number
-from kvnode.data.text.scalars import plain_scalar
+from kvnode.data.text.scalars import is_zero_padded, plain_scalar, unpadded
 from kvnode.model.literals import word_of
 
 CHANNELS: Final = ("red", "green", "blue")
@@ -28,8 +28,10 @@ def spelled_like(command: Any, reading: Any) -> Any:
         return as_colour(command)
     if isinstance(reading, bool) and word_of(command) is not None:
         return word_of(command)
+    if isinstance(reading, bool | int | float) and is_zero_padded(command):
+        return unpadded(command)
     if is_number(reading) and isinstance(command, str):
         return plain_scalar(command)
-    if isinstance(reading, str) and command is not None and plain_scalar(reading) == command:
+    if isinstance(reading, str) and command is not None and unpadded(plain_scalar(reading)) == command:
         return reading
     return command

@@ -7,7 +7,7 @@ from typing import Any
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.spellings import CHANNELS as CHANNELS
 from kvagents.framework.planning.spellings import as_colour
-from kvnode.data.text.scalars import plain_scalar
+from kvnode.data.text.scalars import plain_scalar, unpadded
 
 
 def truth(value: Any) -> bool:
@@ -31,7 +31,7 @@ def one_of(options: tuple[str, ...]) -> Callable[[Any], str]:
 
     def check(value: Any) -> str:
         for option in options:
-            if value == option or (not isinstance(value, str) and plain_scalar(option) == value):
+            if value == option or (not isinstance(value, str) and unpadded(plain_scalar(option)) == value):
                 return option
         raise Failed("bad_value", f"{shown(value)} is not one of {', '.join(options)}")
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.text.convert import FORMS
-from kvnode.data.text.scalars import plain_scalar
+from kvnode.data.text.scalars import plain_scalar, unpadded
 
 _TRUE: Final = frozenset(("true", "on", "1", "yes", "open", "online"))
 _FALSE: Final = frozenset(("false", "off", "0", "no", "closed", "offline"))
@@ -62,9 +62,12 @@ def typed_value(payload: bytes, type_: str | None) -> Any:
     if word[:1] in ("{", "["):
         return next(FORMS["json"].read(payload))
     value = plain_scalar(word)
-    if type_ == "number" and (isinstance(value, bool) or not isinstance(value, (int, float))):
+    if type_ != "number":
+        return value
+    number = unpadded(value)
+    if isinstance(number, bool) or not isinstance(number, (int, float)):
         raise ValueError(f"{word[:40]!r} is not a number")
-    return value
+    return number
 
 
 def type_of(value: Any) -> str | None:
