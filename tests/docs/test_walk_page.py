@@ -41,8 +41,10 @@ def test_the_example_page(chromium: Browser, node: NodeProcess, web: WebProcess,
         new_tab(chromium, server.url) as opened,
     ):
         page = opened.open("#/boiler")
-        web.write({"agent.rules.house": {"zone": "UTC"}})
-        expect(page.get_by_role("link", name="agent.rules.house")).to_be_visible()
+        web.write({"home.hall.temp": 19, "home.boiler.flow": 55})
+        expect(page.locator("main h1")).to_have_text("Boiler")
+        expect(page.locator("main .card p")).to_have_text(["home.boiler.flow 55"])
+        expect(page.get_by_role("link", name="home.boiler.flow")).to_be_visible()
         opened.check("boiler")
         module.write_text(module.read_text().replace("<h1>", "<h1>Edited "))
         page.reload()
