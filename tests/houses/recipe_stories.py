@@ -89,7 +89,7 @@ def marked_scenario(file: str, rule: str) -> str:
 def on_bus(text: str, bus: str) -> str:
     """Move a scenario's wires to one device, and wire the plain values that it checks. Messages go to a phone."""
     wires = {}
-    computed = re.findall(r'"compute": \{"(\w+)"', text)
+    computed = re.findall(r'"compute": \{"(?:\w+\.)*(\w+)"', text)
     for path, value in re.findall(r"expect (home\S+) = (true|false|\d+)$", text, re.MULTILINE):
         if path.rpartition(".")[2] not in computed:
             wires[path] = f"{'setpoint' if value.isdigit() else 'relay'} {path} on bus"

@@ -34,8 +34,13 @@ def test_all_of_them_go_together():
     lamps = {
         f"home.{room}.lamp": "light" for room in ("hall", "stairs", "porch", "living_room", "bedroom", "den", "office")
     }
-    others = {"home.bedroom.alarm": "time_of_day", "home.bedroom.window": "open", "home.entrance.battery": "battery"}
-    assert len(RULES) == 43
+    others = {
+        "home.bedroom.alarm": "time_of_day",
+        "home.bedroom.window": "open",
+        "home.entrance.battery": "battery",
+        "home.loft.temp": "temperature",
+    }
+    assert len(RULES) == 44
     assert problems(RULES, about={**lamps, **others, "home.den.lamp.brightness": "brightness"}) == []
 
 
