@@ -12,6 +12,7 @@ from kvagents.framework.planning.convert import read_converter
 from kvagents.framework.planning.spellings import spelled_like
 from kvagents.framework.toolbox.checks import one_of
 from kvagents.knx.datapoints import Datapoint
+from kvagents.mqtt.fields import value_in
 from kvagents.mqtt.tree.payloads import typed_value
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
@@ -72,6 +73,11 @@ def test_a_field_or_a_topic_of_numbers_takes_the_number():
     assert typed_value(b"050", "number") == 50
     assert meaning("050", Field(type=Type.NUMBER)) == 50
     assert meaning("068", Field(Domain(kind("temperature"), "°C"), shown_unit="°F")) == 20
+
+
+def test_a_reading_over_mqtt_is_a_number_unless_its_kind_is_text():
+    assert [value_in(payload, (), None) for payload in ("08", "10")] == [8, 10]
+    assert value_in("0042", (), "text") == "0042"
 
 
 def test_switches_and_choices_take_the_number():

@@ -25,6 +25,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import AWAITS_SERVER, CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.text.printable import printable
+from kvnode.data.text.scalars import unpadded
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 
 CHECK_S: Final = 30.0
@@ -215,7 +216,7 @@ class _Runner:
         self._report()
         if spec.result is not None and outcome.problem is None and (result := _last_line(outcome.stdout)):
             with suppress(ValueTextError):
-                result = parse_value(result)
+                result = unpadded(parse_value(result))  # date +%H prints 08
             link.tell(_on_host(spec.result, spec, record.host), result)
         self._ended.set()
         self._ended = anyio.Event()

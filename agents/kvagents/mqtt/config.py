@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
 from kvagents.framework import (
-    IDENTITY,
     AttributeProblem,
     Config,
     Details,
@@ -71,13 +70,6 @@ class TopicValue:
     bridge: Path | None = None
     """The entry of a bridge that imports the topic."""
     template: str | None = None
-
-    @property
-    def is_untyped_number(self) -> bool:
-        """True if only a unit or a conversion shows that a payload such as ``050`` is a number."""
-        if self.type is not None or self.input is None:
-            return False
-        return self.input.unit is not None or self.input.converter != IDENTITY
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from kvagents.framework import Failed, shown
 from kvagents.mqtt.tree.payloads import payload_of, typed_value
+from kvnode.data.text.scalars import unpadded
 
 NOTHING: Final = object()
 """Marks a message that does not contain the value."""
@@ -41,9 +42,10 @@ def value_in(payload: Any, field: Sequence[str | int], type_: str | None) -> Any
     if _needs_no_conversion(payload, type_):
         return payload
     try:
-        return typed_value(payload_of(payload), type_)
+        value = typed_value(payload_of(payload), type_)
     except ValueError as error:
         raise Failed("bad_message", f"the message has an invalid value: {error}") from None
+    return unpadded(value) if type_ is None else value  # a device that counts from 08 to 10 keeps its type
 
 
 def _needs_no_conversion(value: Any, type_: str | None) -> bool:

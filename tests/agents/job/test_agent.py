@@ -70,6 +70,14 @@ async def test_where_a_job_runs(hosts: Hosts, where: str, expected: str, result:
         assert (hosts.tree.at(result), hosts.tree.error("job.house.b.one")) == (42, None)
 
 
+async def test_a_result_with_a_leading_zero_is_a_number(hosts: Hosts):
+    hosts.outcome = RunEnd(None, 0, "08\n")
+    hosts.job(interval="1h", result="x.hour")
+    async with hosts.agent("a"):
+        await anyio.sleep(40)
+        assert hosts.tree.at("x.hour") == 8
+
+
 async def test_a_host_without_the_program_leaves_the_job_to_others(hosts: Hosts):
     hosts.job(interval="1h")
     async with hosts.agent("a", programs="empty"), hosts.agent("b"):
