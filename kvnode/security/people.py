@@ -76,6 +76,17 @@ def holder_of(trust: TrustSet, name: str) -> Holder:
     return Holder.MACHINE if logins else Holder.NOBODY
 
 
+def is_shared_with_gateway(trust: TrustSet, name: str) -> bool:
+    """Return True if a person's account also has a gateway's login and topics, which release 1.0.0 allowed.
+
+    OwnTracks runs on the person's own phone, so its login does not count.
+    """
+    if not has_role(trust, name) or not any(map(_OF_GATEWAY.fullmatch, labelled_logins(trust, name))):
+        return False
+    prefixes = {rule.pattern.prefix[:2] for rule in rules_in(trust.value(GRANT, name) or {})}
+    return ("mqtt", "owntracks") not in prefixes
+
+
 def _holder_without_account(trust: TrustSet, name: str) -> Holder:
     if name in (FAMILY, CHILDREN) or any(name in grantees_of(trust, user) for user in trust.names(USER)):
         return Holder.GROUP

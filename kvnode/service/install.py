@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -27,6 +28,7 @@ RUNNING: Final = FilePath("/run/systemd/system")
 PROGRAMS_SUFFIX: Final = ".programs.json"
 """The file among the configurations in which the service of a house lists its programs."""
 SYSTEMCTL_TIMEOUT_S: Final = 2.0 * PROGRAM_START_S
+_DEPENDENCY: Final = re.compile(r"(?m)^\s*(?:After|Before|BindsTo|PartOf|Requires|Requisite|Wants)\s*=(.*)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +81,17 @@ class Places:
         """Return the drop-ins for nodes and agents whose units are gone."""
         files = (file for kind in ("kvnode", "kvagent") for file in self.units.glob(f"{kind}-*.service.d/*.conf"))
         return sorted(file for file in files if not file.parent.with_suffix("").exists())
+
+    def orphaned_dependencies(self) -> list[tuple[FilePath, str]]:
+        """Return the units and drop-ins that depend on a node or an agent whose unit is gone, each with that unit."""
+        files = {*self.units.glob("*.*"), *self.units.glob("*.d/*.conf")} - set(self.orphaned_drop_ins())
+        orphans = []
+        for file in sorted(files):
+            if file.is_file() and os.access(file, os.R_OK):
+                names = " ".join(_DEPENDENCY.findall(file.read_text(errors="replace"))).split()
+                ours = (name for name in dict.fromkeys(names) if name.startswith(("kvnode-", "kvagent-")))
+                orphans += [(file, name) for name in ours if not (self.units / name).exists()]
+        return orphans
 
     def systemctl(self, *words: str) -> list[str]:
         """Return a systemctl command for the matching service manager."""

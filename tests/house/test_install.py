@@ -82,6 +82,17 @@ def test_the_units_of_each_program_go_and_their_drop_ins_are_named(kv_here: Kv, 
     assert f"{drop_in} no longer applies" in " ".join(kv_here("doctor").out.split())
 
 
+def test_a_unit_that_needs_a_replaced_one_is_named(kv_here: Kv, root: Path) -> None:
+    kv_here("init", str(root / "house"))
+    kv_here("up", str(root / "house"), "--install", "--user", "--no-start")
+    gateway = root / "systemd/user/zigbee2mqtt.service"
+    gateway.write_text("[Unit]\nRequires=network.target kvagent-mqtt.service\n")
+    said = " ".join(kv_here("doctor").out.split())
+    assert f"{gateway} names kvagent-mqtt.service, but a house is one service write kvhouse-house.service" in said
+    gateway.write_text("[Unit]\nRequires=network.target kvhouse-house.service\n# After=kvagent-mqtt.service\n")
+    assert gateway.name not in kv_here("doctor").out
+
+
 def test_the_steward_s_unit_of_release_1_0_0_replaces_itself(kv_here: Kv, root: Path, monkeypatch) -> None:
     commands = []
     monkeypatch.setattr(install, "run", commands.extend)

@@ -30,53 +30,14 @@ from kvnode.cli.processes.ports import free_port
 from kvnode.client import sync
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi
-from tests.houses.advice.printed import unheard
+from tests.houses.advice.reader import Reader, owner
 from tests.support.houses import KV, RealHouse, end_trial, real_house
 from tests.support.nodes import WAIT_S, linked, put, status, wait_for
 
-__all__ = ["real_house"]
+__all__ = ["owner", "real_house"]
 pytestmark = [pytest.mark.proof, pytest.mark.integration]
 
 HELPER = "values:\n  home.away: {kind: switch}\n"
-
-
-class Reader:
-    """Remembers the advice that a test has read."""
-
-    def __init__(self, house: RealHouse) -> None:
-        self.heard: list[str] = []
-        self._house = house
-
-    def reads(self, pattern: str, *command: object) -> re.Match[str]:
-        """Wait until a command prints this."""
-        printed: list[str] = []
-
-        def is_printed() -> bool:
-            printed[:] = [self._house.kv(*command, code=None)]
-            return re.search(pattern, printed[0]) is not None
-
-        try:
-            wait_for(is_printed, pattern)
-        except AssertionError as error:
-            raise AssertionError(f"{error}; it says {printed}") from None
-        self.heard += printed
-        return re.search(pattern, printed[0])
-
-    def misses(self, pattern: str, *command: object) -> None:
-        """Wait until a command no longer prints this."""
-        wait_for(lambda: not re.search(pattern, self._house.kv(*command, code=None)), f"the end of {pattern}")
-
-    def types(self, command: str, *more: object) -> str:
-        return self._house.kv(*shlex.split(command)[1:], *more)
-
-
-@pytest.fixture
-def owner(real_house: RealHouse, request: pytest.FixtureRequest) -> Iterator[Reader]:
-    reader = Reader(real_house)
-    failed = request.session.testsfailed
-    yield reader
-    if request.session.testsfailed == failed:
-        assert not unheard(request.node.name.removeprefix("test_").replace("_", " "), reader.heard)
 
 
 @contextmanager
@@ -491,3 +452,31 @@ values:
         real_house.write(house + "  home.fan: {kind: switch, area: Shed}\n")
         real_house.apply()
         owner.misses("cannot use the room", "doctor")
+
+
+def test_a_person_and_a_gateway_get_an_account_each(real_house: RealHouse, owner: Reader) -> None:
+    real_house.write(HELPER)
+    with real_house.up():
+        owner.types("kv web invite eva")
+        owner.types("kv mqtt login owntracks --user eva")
+        owner.types("kv mqtt login shelly")
+        assert "a gateway" not in real_house.kv("doctor", code=None)
+        owner.types("kv user add shelly --group family")
+        owner.types(owner.reads("run (kv user remove shelly), repeat kv mqtt login", "doctor")[1])
+        owner.types("kv mqtt login shelly")
+        owner.types("kv web invite michelle")
+        owner.misses("a gateway", "doctor")
+
+
+def test_a_text_with_swapped_letters_gets_its_own_order(real_house: RealHouse, owner: Reader) -> None:
+    port = free_port()
+    meter = f'agents: {{modbus: {{host: "127.0.0.1:{port}", order: dcba}}}}\n'
+    serial = "values:\n  home.serial:\n    modbus:\n      register: 0\n      type: text\n"
+    real_house.write(meter + serial)
+    with running(real_house, "agent", "simulate", "modbus", "--port", port), real_house.up():
+        owner.types(f"kv modbus write 127.0.0.1:{port} 0 AB --type text --order badc")
+        real_house.until("home.serial", "BA")
+        order = owner.reads(r"give it (\w+) if its letters are swapped, or else abcd", "doctor")[1]
+        real_house.write(f"{meter}{serial}      order: {order}\n")
+        assert "warning" not in real_house.kv("apply", "--yes", code=None)
+        real_house.until("home.serial", "AB")

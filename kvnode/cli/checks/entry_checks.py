@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import fields
 from importlib import import_module
 from itertools import chain
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 import anyio
@@ -95,11 +96,16 @@ async def review_agents(link: CommandSession, roots: Collection[Path]) -> list[s
 
 async def configuration_warnings(client: Client, top: Path) -> list[str]:
     """Return the warnings of ``kv plan`` for the entries around `top`, from the plug-in behind ``kv uses``."""
-    lines = []
-    for entry in installed(COMMANDS):
-        if entry.name == "uses":
-            lines += await import_module(entry.module).configuration_warnings(client, top)
-    return lines
+    return [line for plugin in _uses_plugins() for line in await plugin.configuration_warnings(client, top)]
+
+
+async def configuration_advice(client: Client) -> list[tuple[str, str]]:
+    """Return what may surprise in the agents' configuration, each with a step to take."""
+    return [advice for plugin in _uses_plugins() for advice in await plugin.configuration_advice(client)]
+
+
+def _uses_plugins() -> list[ModuleType]:
+    return [import_module(entry.module) for entry in installed(COMMANDS) if entry.name == "uses"]
 
 
 async def breakage(link: CommandSession, path: Path, value: Any) -> list[str]:

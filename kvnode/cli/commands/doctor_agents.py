@@ -6,7 +6,14 @@ from collections.abc import AsyncIterator, Collection
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
-from kvnode.cli.checks.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
+from kvnode.cli.checks.entry_checks import (
+    KEYS,
+    WITH_PATTERNS,
+    configuration_advice,
+    configuration_warnings,
+    star_mistakes,
+    system_mistakes,
+)
 from kvnode.cli.commands.doctor_grants import grant_findings
 from kvnode.cli.commands.doctor_unread import unread_configurations
 from kvnode.client import Refused
@@ -177,6 +184,8 @@ async def _doubtful(client: Client) -> AsyncIterator[Finding]:
     if await client.children(_CONFIGURATION, limit=1):
         for line in await configuration_warnings(client, _CONFIGURATION):
             yield "warning", "configuration", line, "correct it in the house's files, or with kv edit"
+        for what, way in await configuration_advice(client):
+            yield ADVICE, "configuration", what, way
 
 
 async def _far_rules(client: Client) -> AsyncIterator[Finding]:

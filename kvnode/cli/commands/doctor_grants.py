@@ -12,8 +12,9 @@ from kvnode.client import Refused
 from kvnode.client.points import visible
 from kvnode.data.text.wildcards import star_advice
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
+from kvnode.security.people import is_shared_with_gateway
 from kvnode.security.rights import rules_in
-from kvnode.security.statements import GRANT
+from kvnode.security.statements import GRANT, USER
 from kvnode.service import mosquitto
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
 
 async def grant_findings(client: Client) -> AsyncIterator[tuple[str, str, str, str]]:
-    """Yield a finding for each control that someone cannot use, and each grant with a ``*``."""
+    """Yield a finding for each control that someone cannot use, each grant with a ``*``, and each shared account."""
     with suppress(Refused):
         if mosquitto.is_replaced() and await _has_no_kv_logins(client):
             way = f"run {mosquitto.HOW_TO_REPLACE} --login NAME, with the login of Home Assistant"
@@ -33,7 +34,7 @@ async def grant_findings(client: Client) -> AsyncIterator[tuple[str, str, str, s
         return
     if trust is None:
         return
-    for finding in _stars(trust):
+    for finding in (*_stars(trust), *_shared_accounts(trust)):
         yield finding
     with suppress(Refused):
         for loss, users in (await read_losses(client, trust)).items():
@@ -44,6 +45,14 @@ async def _has_no_kv_logins(client: Client) -> bool:
     """Release 1.0.0 gave ``kv/`` to all of mosquitto's clients. Only the owner knows which one is Home Assistant."""
     entry = await visible(client, LOGIN_POLICIES / (client.node,))
     return entry is not None and LoginPolicy.from_value(entry.value).kv_logins is None
+
+
+def _shared_accounts(trust: TrustSet) -> Iterator[tuple[str, str, str, str]]:
+    for name in trust.names(USER):
+        if is_shared_with_gateway(trust, name):
+            what = f"{name} is the account of both a person and a gateway, so each has the rights of the other"
+            remove = shlex.join(("kv", "user", "remove", name))
+            yield "warning", "security", what, f"run {remove}, repeat kv mqtt login, and invite the person again"
 
 
 def _stars(trust: TrustSet) -> Iterator[tuple[str, str, str, str]]:

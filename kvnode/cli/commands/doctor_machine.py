@@ -61,7 +61,7 @@ def _outdated_units() -> Iterator[HostFinding]:
 
 
 def _stale_drop_ins() -> Iterator[HostFinding]:
-    """Yield the drop-ins that release 1.0.0 has advised, or whose units a house has replaced."""
+    """Yield the drop-ins that release 1.0.0 has advised, and whatever names a unit that a house has replaced."""
     for file in ordering_drop_ins():
         what = f"{file} delays the start of {file.parent.stem}, and can keep a service from starting"
         way = f"run sudo rm {file} && sudo systemctl daemon-reload; kv agent install then prints its replacement"
@@ -72,6 +72,9 @@ def _stale_drop_ins() -> Iterator[HostFinding]:
             for file in house.places.orphaned_drop_ins():
                 way = f"add what you still need with {edit}, and delete that file"
                 yield HostFinding("warning", "programs", f"{file} no longer applies, since a house is one service", way)
+            for file, gone in house.places.orphaned_dependencies():
+                way = f"write {house.name} there instead, and run {typed_systemctl(house.places, 'daemon-reload')}"
+                yield HostFinding("warning", "programs", f"{file} names {gone}, but a house is one service", way)
 
 
 def _nodes_beside_a_house() -> Iterator[HostFinding]:

@@ -20,6 +20,7 @@ MQTT = "mqtt.house.a: {topic: t, dest: a.b, "
 COIL = "modbus: {host: m.example, register_type: coil}, modbus.house.a: {register: 1, src: a.b}, modbus.house.b: "
 RULE = "rules.house.a: {while: home.hall.temp < 20, "
 SERIAL = "modbus.house.a: {port: /dev/ttyS9, register: 1, dest: a.b, "
+TEXT = "modbus: {host: m.example, order: dcba}, modbus.house.a: {register: 1, dest: a.b, type: text, "
 BOILER = (
     "heat: {dest: home.heat, outside: home.hall.temp}, heat.house.floor: {type: circuit, at: home.floor}, "
     "heat.house.boiler: {type: boiler, at: home.boiler, "
@@ -95,6 +96,7 @@ def warnings_of(agents):
         (f"series: {{pattern: [{', '.join(f'home.room{n}.#' for n in range(50))}, home.hal.#]}}", "home.hall?"),
         ("job.house.a: {program: a, interval: 60, where: house.lan}", "there is no host house.lan"),
         (SERIAL + "src: true, flash: true, repeat: 30}", "repeat: with flash: true"),
+        (TEXT + "length: 4}", "a text does not inherit order: dcba"),
         (BOILER + "rest: 10}", "rest: a bare 10 means seconds; write 10min"),
         (ADOPTING + ", homekit: {exclude: home.hall.lampe}", "did you mean home.hall.lamp?"),
         ("cal.house.a: {zone: UTC, steps: [{set: home.hall.lmap}]}", "did you mean home.hall.lamp?"),
@@ -135,6 +137,8 @@ def test_a_mistake_gets_a_warning(agents, expected):
         "series: {pattern: home.#}, series.house.private: {pattern: [home.people.#, home.+.camera], record: false}",
         "homekit: {doors: home.gate, exclude: home.cellar.#}",
         SERIAL + "src: true, flash: false, repeat: 30}",
+        TEXT + "length: 4, order: abcd}",
+        TEXT.replace("dcba", "cdab") + "length: 4}",
         BOILER + "rest: 10s, min_run: 600}",
     ],
 )
@@ -175,6 +179,22 @@ def test_commands_warn_of_what_they_load_or_cannot_find(node, kv_here, tmp_path)
         assert warned(f"{command} {right}") == ""
         assert message in warned(f"{command} {wrong}")
     assert "did you mean home.hall?" in kv_here("--node", node.address, "uses", "home.hal").err
+
+
+@pytest.mark.integration
+def test_the_doctor_names_an_output_that_follows_a_switch(node, kv_here):
+    def advice_with(switch):
+        kv_here("--node", node.address, "set", "agent.gpio.a.switch", json.dumps({"chip": "c", "line": 2, **switch}))
+        lamp = {"chip": "c", "line": 1, "mode": "write", "dest": "home.lamp", "src": switch["dest"]}
+        kv_here("--node", node.address, "set", "agent.gpio.a.lamp", json.dumps(lamp))
+        findings = json.loads(kv_here("--node", node.address, "doctor", "--format", "json").out)
+        return [(row["severity"], row["way_out"]) for row in findings if "position" in row["what"]]
+
+    assert advice_with({"dest": "home.switch"}) == [
+        ("info", "if it should, give agent.gpio.a.switch the kind running or open")
+    ]
+    assert advice_with({"dest": "home.switch", "kind": "running"}) == []
+    assert advice_with({"dest": "home.lamp.set"}) == []
 
 
 @pytest.mark.integration

@@ -18,6 +18,7 @@ from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.contradictions import contradictions, copied_outputs, duplicates
 from kvagents.framework.planning.dependencies import SHARED_SCHEMA, attributes_of, idle_attributes
 from kvagents.framework.planning.known_names import PATH_SORTS, KnownNames, names_in
+from kvagents.framework.planning.presses import is_named_for_commands, may_command
 from kvagents.framework.planning.use import WRITES
 from kvagents.framework.running.survey import SHARED_DEST, Survey
 from kvnode.core.path import Path
@@ -128,6 +129,20 @@ def _schema_of(kind: AgentKind[Any]) -> str | None:
     if kind.schema is not None and schema_file(f"{kind.schema}.schema.json").is_file():
         return kind.schema
     return SHARED_SCHEMA if kind.role is Role.DRIVER else None
+
+
+def followed_switches(survey: Survey) -> list[tuple[Input, Output]]:
+    """Return each switch that an output's point takes its commands from, at a path that is not named for commands."""
+    flows = [
+        flow
+        for root, planned in survey.plans.items()
+        for spec in planned.plan.bindings.values()
+        for flow in survey.kinds[root].flows(spec)
+    ]
+    command_paths = {source.set for source in survey.points.values()}
+    inputs = (flow for flow in flows if isinstance(flow, Input) and flow.dest in command_paths)
+    switches = {flow.dest: flow for flow in inputs if may_command(flow) and not is_named_for_commands(flow.dest)}
+    return [(switches[flow.src], flow) for flow in flows if isinstance(flow, Output) and flow.src in switches]
 
 
 def _shared_dests(survey: Survey) -> Iterator[Problem]:
