@@ -91,7 +91,7 @@ class FakeClient:
             pickler = pickle.Pickler(file)
             if isinstance(self.fails, errors.KvError):  # its arguments are not those of its constructor
                 pickler.dispatch_table = {type(self.fails): lambda e: (type(e), (e.code, e.message, e.fields))}
-            pickler.dump(replace(self))
+            pickler.dump(replace(self, inspection=None if self.inspection is self else self.inspection))
 
     def load(self, name: Any) -> None:
         """Take over the fields that :meth:`save` has written."""

@@ -75,7 +75,7 @@ def test_a_worker_does_what_the_launcher_would(user, script):
             'for n in $(seq 10 300); do eval "exec $n</dev/null"; done; kv get t.x',
             "setpriv --no-new-privs kv get t.x",
             "python -m kvnode get t.x",
-            "kv tree t.x",
+            "kv tree t.x | cut -d '(' -f 1",  # without the value's age
         ),
     ],
 )
