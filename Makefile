@@ -161,7 +161,7 @@ docs: $(DEV) ## the documentation as a site in site/
 build: $(DEV) ## wheel and source archive in dist/
 	@$(BIN)/python -m build --no-isolation
 
-dist: $(DEV) ## the same, with the lock, Debian packages, the Home Assistant app and checksums
+dist: $(DEV) ## the same, with the lock, Debian packages, the Compose archive, the Home Assistant app and checksums
 	@$(BIN)/python -m distribution.dist $(ARGS)
 
 release: $(DEV) ## check everything, set VERSION=, record its fixtures, commit and tag

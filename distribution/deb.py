@@ -52,7 +52,7 @@ def build_deb(wheel: Path, target: Target, out: Path, epoch: str) -> Path:
         root = Path(folder)
         _environment(root / "opt/kvnode", wheel, target)
         _write(root / "opt/kvnode/libexec/user-services", (TEMPLATES / "user-services").read_text(), 0o755)
-        _write(root / "usr/share/doc/kvnode/copyright", (ROOT / "LICENSE").read_text())
+        write_documents(root)
         (root / "usr/bin").mkdir()
         (root / "usr/bin/kv").symlink_to("/opt/kvnode/bin/kv")
         size = sum(file.lstat().st_size for file in root.rglob("*") if not file.is_dir()) // 1024
@@ -65,6 +65,24 @@ def build_deb(wheel: Path, target: Target, out: Path, epoch: str) -> Path:
         packing = ("--root-owner-group", "--threads-max=1", "-Zzstd", "-z10")
         run("dpkg-deb", *packing, "--build", root, deb, SOURCE_DATE_EPOCH=epoch)
     return deb
+
+
+def write_documents(root: Path) -> None:
+    """Write the manual and the files for monitoring below the package's `root`.
+
+    The manual has the layout of the repository, so its links work. Prometheus reads the alert rules, so they are
+    outside /usr/share/doc, which small systems leave out.
+    """
+    documents = root / "usr/share/doc/kvnode"
+    shutil.copytree(ROOT / "docs", documents / "docs", ignore=shutil.ignore_patterns(".*", "__pycache__"))
+    for page_generator in documents.glob("docs/*.py"):
+        page_generator.unlink()
+    shutil.copy(ROOT / "CHANGELOG.md", documents)
+    shutil.copy(ROOT / "SECURITY.md", documents)
+    shutil.copy(ROOT / "LICENSE", documents / "copyright")
+    (root / "usr/share/kvnode").mkdir()
+    (documents / "docs/monitoring").rename(root / "usr/share/kvnode/monitoring")
+    (documents / "docs/monitoring").symlink_to("../../../kvnode/monitoring")
 
 
 def _environment(home: Path, wheel: Path, target: Target) -> None:

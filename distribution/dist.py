@@ -6,7 +6,7 @@ import argparse
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from distribution.commands import ROOT, BuildError, build_python, run, source_date, version_of, write_checksums
@@ -27,17 +27,34 @@ def write_app(app: Path, sdist: Path, version: str, registry: str | None) -> Non
     else:
         run("tar", "--extract", "--strip-components=1", "--file", sdist, cwd=app)
         # The Supervisor cannot select a target: it builds the last stage.
-        (app / "Dockerfile").write_text(f"{(ROOT / 'Dockerfile').read_text()}\nFROM home-assistant\n")
+        with (app / "Dockerfile").open("a") as recipe:
+            recipe.write("\nFROM home-assistant\n")
     (app / "config.yaml").write_text(config)
 
 
-def write_compose(folder: Path, image: Image) -> None:
-    """Write the files of compose/host with `image` as the default of KV_IMAGE, so that an upgrade needs no edit."""
+def write_pulling_compose(folder: Path, image: Image) -> None:
+    """Write the Compose files with `image` as the default of KV_IMAGE, so that an upgrade needs no edit."""
+    default_image = f"${{KV_IMAGE:-{image.reference}}}"
+    _write_compose(folder, {"${KV_IMAGE:+-pulled}": "-pulled", "${KV_IMAGE:-}": default_image})
+
+
+def write_building_compose(folder: Path, sdist: Path) -> None:
+    """Write the Compose files with the source that they build their image from.
+
+    Users unpack each release over the last one. The source's folder has the version in its name, so that no file of an
+    earlier release gets into the image.
+    """
+    source_name = sdist.name.removesuffix(".tar.gz")
+    _write_compose(folder, {"context: ../..": f"context: {source_name}"})
+    run("tar", "--extract", "--file", sdist, cwd=folder)
+
+
+def _write_compose(folder: Path, replacements: Mapping[str, str]) -> None:
     folder.mkdir()
     for name in ("compose.yml", "common.yml", "env.example", "override.example.yml"):
         text = (ROOT / "compose/host" / name).read_text()
-        text = text.replace("${KV_IMAGE:+-pulled}", "-pulled")
-        text = text.replace("${KV_IMAGE:-}", f"${{KV_IMAGE:-{image.reference}}}")
+        for old, new in replacements.items():
+            text = text.replace(old, new)
         (folder / name).write_text(text)
 
 
@@ -59,10 +76,12 @@ def build_all(out: Path, targets: Sequence[Target], registry: str | None) -> Ite
         app = Path(folder) / "kvnode"
         write_app(app, sdist, version, registry)
         yield pack(app, out / f"kvnode-{version}-home-assistant.tar.gz", epoch)
+        compose = Path(folder) / "kvnode-compose"
         if registry:
-            compose = Path(folder) / "kvnode-compose"
-            write_compose(compose, Image(registry, "agent", version))
-            yield pack(compose, out / f"kvnode-{version}-compose.tar.gz", epoch)
+            write_pulling_compose(compose, Image(registry, "agent", version))
+        else:
+            write_building_compose(compose, sdist)
+        yield pack(compose, out / f"kvnode-{version}-compose.tar.gz", epoch)
     for target in targets:
         yield build_deb(wheel, target, out, epoch)
 
@@ -73,7 +92,7 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=ROOT / "dist", help="output folder (default: dist)")
     parser.add_argument("--debian", nargs="*", choices=PYTHON_MINOR, default=[*PYTHON_MINOR], help="default: all")
     parser.add_argument("--arch", nargs="+", choices=MACHINES, default=[*MACHINES], help="default: all")
-    parser.add_argument("--registry", help="the host and path of published images, for the app and the Compose files")
+    parser.add_argument("--registry", help="the host and path of published images; without it, machines build theirs")
     args = parser.parse_args()
     targets = [Target(release, arch) for release in args.debian for arch in args.arch]
     files = []

@@ -1,4 +1,4 @@
-"""The published images. A machine of each architecture pushes its own, and one tag then joins them."""
+"""The published images. Each architecture's is pushed by itself, and one tag then joins them."""
 
 from __future__ import annotations
 
@@ -35,9 +35,13 @@ class Image:
         return f"{self.name}:{image_tag(self.version)}"
 
 
-def push(image: Image, source_url: str) -> None:
-    """Build an image for this machine's architecture, and push it. Raises BuildError."""
-    arch = run("docker", "version", "--format={{.Server.Arch}}")
+def native_architecture() -> str:
+    """Return the architecture of the machine on which Docker runs. Raises BuildError."""
+    return run("docker", "version", "--format={{.Server.Arch}}")
+
+
+def push(image: Image, arch: str, source_url: str) -> None:
+    """Build an image, and push it. Another architecture than the machine's needs QEMU. Raises BuildError."""
     labels = {
         "org.opencontainers.image.source": source_url,
         "org.opencontainers.image.version": image_tag(image.version),
@@ -46,7 +50,7 @@ def push(image: Image, source_url: str) -> None:
         labels["io.hass.type"] = "app"
         labels["io.hass.arch"] = ARCHITECTURES[arch]
         labels["io.hass.version"] = image_tag(image.version)
-    options = [f"--label={key}={value}" for key, value in labels.items()]
+    options = [f"--platform=linux/{arch}", *(f"--label={key}={value}" for key, value in labels.items())]
     run("docker", "build", f"--target={image.stage}", f"--tag={image.reference}-{arch}", *options, ".")
     run("docker", "push", f"{image.reference}-{arch}")
 

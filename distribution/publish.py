@@ -1,6 +1,6 @@
 """Publish the downloads of a tag, as .github/workflows/downloads.yml does. Needs Docker and gh, but no library.
 
-The step "images" runs on a machine of each architecture. The step "release" follows once, after make dist.
+The step "images" runs once for each architecture. The step "release" follows once, after make dist.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from distribution.commands import CHECKSUMS, ROOT, BuildError, newest_changes, run, write_checksums
-from distribution.images import STAGES, Image, join, push, tag_as_latest
+from distribution.images import ARCHITECTURES, STAGES, Image, join, native_architecture, push, tag_as_latest
 from distribution.shards import latest_release
 from distribution.versions import is_candidate, is_latest, tagged_versions
 
@@ -63,14 +63,16 @@ def main() -> None:
     parser.add_argument("tag", help="the git tag that is checked out")
     parser.add_argument("repository", help="the URL of the repository on GitHub")
     parser.add_argument("registry", help="the host and path for the images")
+    parser.add_argument("--arch", choices=ARCHITECTURES, help="build the images for this one, with QEMU")
     args = parser.parse_args()
     try:
         version = version_to_publish(ROOT, args.tag)
         images = [Image(args.registry, stage, version) for stage in STAGES]
         if args.step == "images":
+            arch = args.arch or native_architecture()
             for image in images:
-                print(f"building {image.reference}", flush=True)
-                push(image, args.repository)
+                print(f"building {image.reference} for {arch}", flush=True)
+                push(image, arch, args.repository)
         else:
             create_release(version, images, ROOT / "dist", args.repository)
     except (BuildError, OSError) as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -11,7 +12,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from distribution.dist import write_compose
+from distribution.dist import pack, write_building_compose, write_pulling_compose
 from distribution.images import Image
 from kvagents.framework.claims.process import Process
 from kvnode.data.system.entry_points import AGENTS, installed
@@ -103,7 +104,7 @@ def test_each_kind_has_a_profile_that_mounts_only_its_folder(tmp_path):
 )
 def test_the_image_is_either_built_or_pulled(files, setting, image, tmp_path):
     shutil.copytree(ROOT / "compose/host", tmp_path / "clone")
-    write_compose(tmp_path / "download", Image("example.org/KV", "agent", "1.0.0rc1"))
+    write_pulling_compose(tmp_path / "download", Image("example.org/KV", "agent", "1.0.0rc1"))
     (tmp_path / files / ".env").write_text(f"KV_NAME=attic\nKV_DIR=/kvdata\nKV_OWNER=1:1\n{setting}\n")
     text = test_compose.compose("--profile=*", "config", "--format=json", file=f"{tmp_path / files}/compose.yml")
     services = json.loads(text)["services"]
@@ -111,6 +112,20 @@ def test_the_image_is_either_built_or_pulled(files, setting, image, tmp_path):
     assert {service["image"] for service in services.values()} == {image}
     assert {service["pull_policy"] for service in services.values()} == {"never" if is_built else "missing"}
     assert [name for name, service in services.items() if "build" in service] == (["node"] if is_built else [])
+
+
+@pytest.mark.needs("docker-compose")
+def test_an_archive_without_a_registry_builds_only_the_source_of_its_own_version(tmp_path):
+    for version, module in {"1.0.0": "old.py", "2.0.0": "new.py"}.items():
+        source = tmp_path / f"kvnode-{version}"
+        source.mkdir()
+        (source / module).touch()
+        write_building_compose(tmp_path / version, pack(source, tmp_path / f"{source.name}.tar.gz", "0"))
+        shutil.copytree(tmp_path / version, tmp_path / "project", dirs_exist_ok=True)
+    (tmp_path / "project/.env").write_text("KV_NAME=attic\nKV_DIR=/kvdata\nKV_OWNER=1:1\n")
+    text = test_compose.compose("config", "--format=json", file=f"{tmp_path}/project/compose.yml")
+    context = json.loads(text)["services"]["node"]["build"]["context"]
+    assert os.listdir(context) == ["new.py"]
 
 
 def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_path, monkeypatch):

@@ -70,6 +70,13 @@ echo 'eva:*:{USER_ID}:{USER_ID}::/home/eva:/bin/sh' >> /etc/passwd
 printf 'Defaults secure_path="{ENVIRONMENT["PATH"]}"\\neva ALL=(ALL) NOPASSWD: ALL\\n' > /etc/sudoers
 ln -sf engine.sock /run/docker.sock
 """
+OWN_SOFTWARE = """
+for folder in opt usr var; do
+    mkdir /run/$folder /run/$folder-work
+    mount -t overlay -o lowerdir=/$folder,upperdir=/run/$folder,workdir=/run/$folder-work overlay /$folder
+done
+mount --bind /home/eva/bin /usr/local/bin
+"""
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 
 
@@ -170,6 +177,16 @@ class Machine:
 
         until(is_ready, f"the engine of {self.name}", 300)
 
+    def import_base_image(self, arch: str = "amd64") -> None:
+        """Give the engine the image that the Dockerfile starts from, in place of a pull."""
+        options = f"--platform linux/{arch} --change 'ENV PATH=/usr/sbin:/usr/bin'"
+        with base_image(arch).open("rb") as archive:
+            self.sh(f"docker import {options} - debian:12-slim", stdin=archive)
+
+    def allow_installing(self) -> None:
+        """Give the machine its own copy of the folders that apt and pip write to, until it is switched off."""
+        run(*self.as_root, "sh", "-ec", OWN_SOFTWARE)
+
     def allow_sudo(self) -> None:
         """Give the user an account, and sudo. That drops DOCKER_HOST, so the engine gets its usual socket too."""
         run(*self.as_root, "sh", "-ec", ACCOUNT)
@@ -235,9 +252,9 @@ git commit --quiet --all --message 'Next version'
 """
 
 
-def booted_builder(switch: Switch, *, has_containerd_store: bool = False) -> Machine:
-    """Return a machine with a clone of this working tree, the base image, and the cache of its earlier builds."""
-    disk = base_image().stem + ("-containerd" if has_containerd_store else "")
+def booted_builder(switch: Switch, *, arch: str = "amd64", has_containerd_store: bool = False) -> Machine:
+    """Return a machine with a clone of this working tree, the base image for `arch`, and its cache of builds."""
+    disk = base_image(arch).stem + ("-containerd" if has_containerd_store else "")
     builder = Machine("builder", switch, CACHE / disk)
     builder.install_system()
     if has_containerd_store:
@@ -249,8 +266,7 @@ def booted_builder(switch: Switch, *, has_containerd_store: bool = False) -> Mac
     run("chown", "--recursive", f"{USER_ID}:{USER_ID}", builder.clone)
     builder.boot()
     if not builder.sh("docker images --quiet debian:12-slim"):
-        with base_image().open("rb") as archive:
-            builder.sh("docker import --change 'ENV PATH=/usr/sbin:/usr/bin' - debian:12-slim", stdin=archive)
+        builder.import_base_image(arch)
     builder.sh("git init --quiet --initial-branch=origin; git add --all; git commit --quiet --message 'This version'")
     return builder
 

@@ -1,6 +1,7 @@
 """The workflow's commands publish a candidate and its release. A machine without a clone installs and upgrades them.
 
-Docker, the registry and gh are real. GitHub's API is a stand-in, and so is the image of the other architecture.
+Docker, the registry and gh are real. GitHub's API is a stand-in, and so is the image of the other architecture,
+which test_arm64.py builds.
 """
 
 from __future__ import annotations
@@ -48,10 +49,6 @@ PIP_RECIPE = (
     '/opt/kvnode/bin/pip install -c requirements.lock "$(ls *.whl)[all]"',
     "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv",
 )
-OWN_OPT = """
-mkdir /run/opt /run/opt-work
-mount -t overlay -o lowerdir=/opt,upperdir=/run/opt,workdir=/run/opt-work overlay /opt
-"""
 
 
 @dataclass
@@ -165,7 +162,8 @@ def test_compose_is_installed_and_upgraded(published: Published, switch: Switch,
     switch.start(*KV, "agent", "simulate", "modbus", f"--host={DEVICES}", "--port=502")
     user = User(machine, [])
     user.project = machine.home / "kvnode-compose"
-    install(CANDIDATE, OWN_OPT, *PIP_RECIPE)
+    machine.allow_installing()
+    install(CANDIDATE, *PIP_RECIPE)
     user.found("kv node install --secure --compose ~/kvnode-compose")
     user.install("kv agent install modbus house --host meter.lan")
     configure(user, f"kv set agent.modbus.house.relay '{RELAY}'")

@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import run
-from distribution.dist import pack, write_compose
+from distribution.dist import pack, write_pulling_compose
 from distribution.images import Image
 from tests.docs.unrun import commands_of
 from tests.failover.lan import until
@@ -98,7 +98,7 @@ class Site:
         """Download the Compose files of a release on attic, into an empty folder, and unpack them."""
         home = self.attic.machine.home
         downloads = Path(tempfile.mkdtemp(dir=home))
-        write_compose(downloads / "kvnode-compose", image)
+        write_pulling_compose(downloads / "kvnode-compose", image)
         pack(downloads / "kvnode-compose", downloads / f"kvnode-{image.version}-compose.tar.gz", "0")
         run("chown", "--recursive", f"{USER_ID}:{USER_ID}", downloads)
         self.attic.project = home / "kvnode-compose"
