@@ -7,9 +7,6 @@ emulated. Its Docker Engine and its ``kv`` are native.
 from __future__ import annotations
 
 import json
-import shutil
-import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -17,26 +14,25 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, run
-from distribution.dist import pack, write_building_compose, write_pulling_compose
+from distribution.dist import pack, write_pulling_compose
 from distribution.images import STAGES, Image
 from distribution.shards import latest_release
 from tests.failover.lan import until
-from tests.package.docker_files import CACHE, arm64_emulator
+from tests.package.docker_downloads import Downloads, install_downloads, later_downloads, new_machine, switch
+from tests.package.docker_files import arm64_emulator
 from tests.package.docker_machines import (
     DEVICES,
     REGISTRY_HOST,
-    USER_ID,
-    Machine,
     Switch,
     booted_builder,
     start_registry,
 )
 from tests.package.docker_user import User, left_nothing
 from tests.package.podman import eventually
-from tests.package.test_deb import later_package
 from tests.package.test_deb_targets import IMPORT_AGENTS
 from tests.package.test_machines import KV, RELAY, assert_healthy, configure
 
+__all__ = ["switch"]
 NEEDED = ("unshare", "runc", "iptables", "mmdebstrap", "curl", "docker-registry", "sudo", "git:checkout")
 pytestmark = [
     pytest.mark.proof,
@@ -77,37 +73,9 @@ def registry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         yield folder
 
 
-@pytest.fixture
-def switch() -> Iterator[Switch]:
-    with ExitStack() as stack:
-        yield Switch(stack)
-
-
-def new_machine(name: str, switch: Switch) -> Machine:
-    disk = Path(tempfile.mkdtemp(prefix="disk-", dir=CACHE))
-    switch.stack.callback(run, "rm", "--recursive", disk)
-    machine = Machine(name, switch, disk)
-    machine.install_system()
-    machine.boot()
-    machine.allow_installing()
-    machine.allow_sudo()
-    return machine
-
-
-def install_downloads(user: User, package: Path, archive: Path) -> None:
-    """Take the guide's first two steps, in a folder that has only these files."""
-    user.machine.sh("rm -rf ./*")
-    for file in (package, archive):
-        shutil.copy(file, user.machine.clone)
-    run("chown", "--recursive", f"{USER_ID}:{USER_ID}", user.machine.clone)
-    user.machine.sh("sudo apt install ./kvnode_*.deb", input="y\n")
-    user.type("tar -xf kvnode-*-compose.tar.gz -C ~")
-    user.project = user.machine.home / "kvnode-compose"
-
-
 def start_amd64_machine(attic: User, dist: Path) -> None:
     attic.machine.import_base_image()
-    install_downloads(attic, next(dist.glob("*.deb")), next(dist.glob("*-compose.tar.gz")))
+    install_downloads(attic, Downloads.in_folder(dist))
     attic.found("kv node install --secure --compose ~/kvnode-compose")
     attic.install("kv agent install knx house --host knx.lan")
     assert attic.containers().keys() == {"resolver", "node", "backup", "knx"}
@@ -119,7 +87,7 @@ def join_arm64_machine(attic: User, shed: User, dist: Path, work: Path) -> None:
     reference = IMAGES["agent"].reference
     shed.machine.sh(f"docker buildx imagetools create --prefer-index=false --tag {reference} {reference}-arm64")
     archive = pack(work / "kvnode-compose", work / f"kvnode-{VERSION}-compose.tar.gz", "0")
-    install_downloads(shed, next(dist.glob("*.deb")), archive)
+    install_downloads(shed, Downloads.in_folder(dist)._replace(archive=archive))
     inviting = attic.start("kv cluster invite shed")
     shed.install(inviting.expect(r"on shed:  (.* --compose ~/kvnode-compose)\n"))
     inviting.finish()
@@ -133,16 +101,6 @@ def join_arm64_machine(attic: User, shed: User, dist: Path, work: Path) -> None:
     assert shed.containers().keys() == {"resolver", "node", "backup", "modbus", "broker"}
     for service in ("node", "modbus", "broker"):
         assert shed.machine.sh(f"docker exec kvhost-{service}-1 dpkg --print-architecture") == "arm64"
-
-
-def upgrade_from_the_next_archive(attic: User, dist: Path, work: Path) -> None:
-    package = later_package(dist)
-    (source,) = (folder for folder in package.parent.glob("kvnode-*") if folder.is_dir())
-    run(sys.executable, "-m", "build", "--sdist", "--no-isolation", "--outdir", work, source)
-    write_building_compose(work / "kvnode-compose", work / "kvnode-99.0.0.tar.gz")
-    install_downloads(attic, package, pack(work / "kvnode-compose", work / "kvnode-99.0.0-compose.tar.gz", "0"))
-    attic.type("kv cluster upgrade")
-    assert json.loads(attic.machine.sh("kv status --format json"))["software"] == "99.0.0"
 
 
 def test_each_image_starts_and_fits_a_raspberry_pi_5(registry: Path, switch: Switch) -> None:
@@ -192,7 +150,8 @@ def test_an_arm64_machine_works_beside_an_amd64_one(registry: Path, switch: Swit
     attic.machine.plug(is_in=True)
     until(lambda: attic.machine.sh("kv get home.relay") == "false", "the change from the split", 300)
 
-    (tmp_path / "next").mkdir()
-    upgrade_from_the_next_archive(attic, dist, tmp_path / "next")
+    install_downloads(attic, later_downloads(dist, "99.0.0", tmp_path / "next"))
+    attic.type("kv cluster upgrade")
+    assert json.loads(attic.machine.sh("kv status --format json"))["software"] == "99.0.0"
     attic.until(r"\(done\)", "kv set home.relay true")
     assert relay_is_on()

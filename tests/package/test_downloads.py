@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import re
 import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -21,7 +20,7 @@ import yaml
 from distribution.commands import ROOT, run, source_date
 from distribution.images import ARCHITECTURES, STAGES, Image
 from tests.failover.lan import until
-from tests.package.docker_files import CACHE
+from tests.package.docker_downloads import new_machine, switch
 from tests.package.docker_machines import (
     DEVICES,
     ENVIRONMENT,
@@ -37,7 +36,8 @@ from tests.package.github import HOST, Release, github
 from tests.package.test_deb import native
 from tests.package.test_machines import KV, RELAY, assert_healthy, configure
 
-NEEDED = ("unshare", "runc", "iptables", "mmdebstrap", "curl", "docker-registry", "gh", "git:checkout")
+__all__ = ["switch"]
+NEEDED = ("sudo", "unshare", "runc", "iptables", "mmdebstrap", "curl", "docker-registry", "gh", "git:checkout")
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(3600), pytest.mark.needs(*NEEDED)]
 
 CANDIDATE = "1.0.0rc1"
@@ -103,19 +103,9 @@ def published(tmp_path_factory: pytest.TempPathFactory) -> Published:
 
 
 @pytest.fixture
-def switch() -> Iterator[Switch]:
-    with ExitStack() as stack:
-        yield Switch(stack)
-
-
-@pytest.fixture
 def machine(published: Published, switch: Switch) -> Iterator[Machine]:
     """A machine with Docker and Python. It has no source, and no base image to build on."""
-    disk = Path(tempfile.mkdtemp(prefix="disk-", dir=CACHE))
-    switch.stack.callback(run, "rm", "--recursive", disk)
-    machine = Machine("attic", switch, disk)
-    machine.install_system()
-    machine.boot()
+    machine = new_machine("attic", switch)
     start_registry(switch, machine, published.registry_folder)
     yield machine
     assert machine.sh("docker system df --format '{{.Type}} {{.TotalCount}}'").endswith("Build Cache 0")
@@ -162,7 +152,6 @@ def test_compose_is_installed_and_upgraded(published: Published, switch: Switch,
     switch.start(*KV, "agent", "simulate", "modbus", f"--host={DEVICES}", "--port=502")
     user = User(machine, [])
     user.project = machine.home / "kvnode-compose"
-    machine.allow_installing()
     install(CANDIDATE, *PIP_RECIPE)
     user.found("kv node install --secure --compose ~/kvnode-compose")
     user.install("kv agent install modbus house --host meter.lan")

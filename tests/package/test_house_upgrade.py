@@ -6,6 +6,7 @@ import json
 import shutil
 import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -19,15 +20,23 @@ from tests.support.releases import COMMITS, LAST_RELEASE, upcoming_version
 
 pytestmark = [*PROOF, pytest.mark.needs("git:history")]
 DROP_IN = "echo [Unit] | install -D -m 644 /dev/stdin /etc/systemd/system/kvnode-$(uname -n).service.d/override.conf"
+ENTRIES = {
+    "home.wet": False,
+    "agent.gpio.attic.pump": {"line": "relay", "mode": "write", "dest": "home.pump", "src": True},
+    "agent.gpio.attic.contact": {"line": "contact", "dest": "home.contact"},
+    "agent.gpio.attic.pulses": {"line": "button", "mode": "count", "interval": 1, "dest": "home.pulses"},
+    "agent.gpio.buttons.pump": {"line": "valve", "dest": "home.pump.set"},
+    "agent.rules.house.drain": {"in": "home", "while": "wet", "do": {"pump": True}, "else": {"pump": False}},
+}
 
 
-def released_package(release: str, folder: Path) -> Path:
-    """Build the package of a release with its own code and scripts."""
+def released_package(release: str, folder: Path, *options: str) -> Path:
+    """Build the downloads of a release with its own code and scripts, and return the package."""
     folder.mkdir()
     run("git", "archive", "--output", folder / "source.tar", COMMITS[release])
     run("tar", "--extract", "--file", "source.tar", cwd=folder)
     build = (sys.executable, "-m", "distribution.dist", "--debian", "12", "--arch", native().arch)
-    run(*build, cwd=folder, SOURCE_DATE_EPOCH=source_date(ROOT))
+    run(*build, *options, cwd=folder, SOURCE_DATE_EPOCH=source_date(ROOT))
     return next(folder.glob(f"dist/kvnode_{release}-*.deb"))
 
 
@@ -117,3 +126,44 @@ def test_a_user_s_services_are_upgraded(old_host: Callable[[str], Host], tmp_pat
     eventually(eva, f"kv status | grep -x 'version {upcoming_version()}'")
     check_rule_of(eva)
     assert eva("cd .config/systemd/user; ls *.service; kv get home.note").split() == ["kvhouse-attic.service", "kept"]
+
+
+def test_services_without_a_house_are_upgraded(old_host: Callable[[str], Host]) -> None:
+    """The attic has the pins and the admin key, and the cellar the rules. Both record, and the cellar goes first."""
+    upcoming = upcoming_version()
+    attic, cellar = old_host("attic"), old_host("cellar")
+    attic("kv node install --secure --yes; kv cluster invite cellar --file /mnt/cellar.invitation")
+    cellar(f"kv node install --invitation /mnt/cellar.invitation --peer {ADDRESSES['attic']}:27590")
+    for path, value in ENTRIES.items():
+        attic(f"kv set {path} '{json.dumps(value)}'")
+    attic("for name in attic buttons; do kv agent install gpio $name --chip sim:127.0.0.1:21617; done")
+    attic("kv agent install series house")
+    with ThreadPoolExecutor(1) as pool:
+        for kind in ("rules", "series"):
+            installing = pool.submit(cellar, f"kv agent install {kind} house")
+            eventually(attic, f"kv agent admit {kind} house | grep {kind}-house-cellar")
+            installing.result()
+    check_rule(cellar, attic)
+
+    cellar("systemctl stop kvagent-series-house")
+    for count, total in ((3, "3"), (4, "7")):
+        attic.pulse(count)
+        attic.until("home.pulses", total)
+    assert "kv cluster upgrade" in cellar("apt-get install -y /mnt/later.deb; systemctl start kvagent-series-house")
+    check_rule(cellar, attic)
+    has_missed_point = "kv series query home.pulses --format csv | grep -E ',3(\\.0)?(,|$)'"
+    eventually(attic, has_missed_point)
+
+    attic("apt-get install -y /mnt/later.deb")
+    rows = json.loads(attic("kv cluster upgrade --format json"))
+    assert {(row["node"], row["before"], row["after"]) for row in rows} == {
+        (name, LAST_RELEASE, upcoming) for name in ("attic", "cellar")
+    }
+    check_rule(cellar, attic)
+    eventually(attic, "kv doctor | grep 'kv agent admit gpio buttons'", timeout_s=60)
+    attic("kv agent admit gpio buttons")
+    for host in (attic, cellar):
+        eventually(host, "kv doctor")
+
+    attic.power_off()
+    eventually(cellar, has_missed_point)

@@ -16,6 +16,14 @@ from tests.package.test_one_installation import is_in_manual
 
 LINE_ARGUMENT = {"type": 0, "install": 0, "found": 0, "start": 0, "until": 1, "index": 0, "configure": 1}
 """The calls with which a walk on Docker types or finds a line of the manual, and the position of that argument."""
+WALKS_ON_DOCKER = (
+    "life_forms.py",
+    "test_arm64.py",
+    "test_containers_upgrade.py",
+    "test_downloads.py",
+    "test_machines.py",
+    "test_new_router.py",
+)
 
 
 def literal_arguments(file: str, positions: dict[str, int]) -> Iterator[str]:
@@ -28,7 +36,7 @@ def literal_arguments(file: str, positions: dict[str, int]) -> Iterator[str]:
                         yield text
 
 
-@pytest.mark.parametrize("file", ["test_machines.py", "test_downloads.py", "test_new_router.py", "life_forms.py"])
+@pytest.mark.parametrize("file", WALKS_ON_DOCKER)
 def test_the_walks_on_docker_type_lines_of_the_manual(file: str) -> None:
     """A line that only a command prints must be taken from that output, as `User.follow` does."""
     texts = manual()
