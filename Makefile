@@ -90,7 +90,7 @@ proofs: $(DEV) ## run the shards of long tests that are due, or SHARDS='twin-1 h
 	@bash .ci/proofs $(if $(SINCE),--since=$(SINCE)) $(ARGS) $(SHARDS)
 
 # These share one container engine, or print figures.
-proof-package proof-app_backup proof-debian_13 proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-downloads proof-house_upgrade proof-life proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
+proof-package proof-arm64 proof-app_backup proof-debian_13 proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-downloads proof-house_upgrade proof-life proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
 proof-%: $(DEV) ## run the long tests of one kind of agent or part, such as proof-onewire or proof-store
 	@found=$$(find tests -name '$*' -type d -o -name 'test_$*.py' -o -name 'test_$*_*.py'); \
 	[ -n "$$found" ] || { echo "make: no test folder or file is named $*" >&2; exit 1; }; \
