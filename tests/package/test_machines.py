@@ -227,8 +227,9 @@ def pass_values(site: Site) -> None:
 
 def use_values(site: Site) -> None:
     attic = site.attic
-    server = '{"host": "127.0.0.1:27597", "url": "http://127.0.0.1:27598", "pattern": "home.#"}'
-    configure(attic, f"kv set agent.akumuli.house '{server}'", {"27597": "8282", "27598": "8181"})
+    server = """kv set agent.akumuli.house '{"host": "127.0.0.1:27597", "url": "http://127.0.0.1:27598"}'"""
+    configure(attic, server, {"27597": "8282", "27598": "8181"})
+    configure(attic, """kv set agent.akumuli.house.home '{"pattern": "home.#"}'""")
     configure(attic, f"kv set agent.modbus.house.relay '{RELAY}'", {RELAY: GRID, "house.relay": "house.grid"})
     attic.until(r"home.grid.power +\d", "kv series query home.attic.temp", {"attic.temp": "grid.power"})
 
