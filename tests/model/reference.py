@@ -54,6 +54,8 @@ class Output:
         self.overruled: list[Bid] = []
         """The wishes that a person has chosen against. They count again after a hold or a release."""
         self.paused: list[Rule] = []
+        self.finished: list[Rule] = []
+        """The paused rules that have ended in their pause. Their last value counts."""
         self.is_edge = True
         """False while rules act because a sensor is lost, or on a change that nobody has seen happen."""
         self.hold = None
@@ -111,7 +113,7 @@ class Output:
         self.is_danger_due |= not self.has(value) and self.is_reachable
 
     def _values(self, wishes: list[Bid]) -> list[Any]:
-        return [wish.value for wish in wishes if wish.rule not in self.paused]
+        return [wish.value for wish in wishes if wish.rule not in self.paused or wish.rule in self.finished]
 
     def deliver(self) -> None:
         """Give the device what is in force. A door is left alone, except by a safety rule."""
@@ -567,7 +569,8 @@ class Model:
     def _on_input(self, name: str) -> None:
         rule = self._rule(name)
         self.inputs[name] = not self.inputs[name]
-        if rule in self.rules.paused or (name == "a" and self.is_lost):
+        is_finishing = rule.is_state and rule in self.rules.active
+        if (rule in self.rules.paused and not is_finishing) or (name == "a" and self.is_lost):
             return
         if rule.is_state:
             self._follow_condition(rule)
@@ -595,6 +598,9 @@ class Model:
 
     def _flip(self, rule: Rule) -> None:
         if rule in self.rules.active:
+            if rule in self.rules.paused:
+                self.output.is_edge = False
+                self.output.finished.append(rule)
             self.rules.end(rule)
         else:
             self.rules.begin(rule)
@@ -605,6 +611,7 @@ class Model:
             rules.paused.append(rule)
             return
         rules.paused.remove(rule)
+        self.output.finished = [other for other in self.output.finished if other != rule]
         was_passed_over = rule in rules.passed_over
         if rule.is_state:
             self.output.is_edge = False
