@@ -51,17 +51,11 @@ async def configuration_warnings(client: Client, top: Path) -> list[str]:
     return [str(warning) for warning in await lint_tree(client, top)]
 
 
-async def configuration_advice(client: Client) -> list[tuple[str, str]]:
-    """Return what may surprise in a sound configuration, each with a step to take. ``kv doctor`` calls this."""
-    from kvagents.framework.running.edits import read_surroundings
-    from kvagents.framework.running.lint import followed_switches
-    from kvagents.framework.running.survey import survey, without_rules
+async def planned_findings(client: Client) -> list[tuple[str, str, str, str]]:
+    """Return the findings that need the plans of the agents. ``kv doctor`` calls this."""
+    from kvhouse.commands import advice
 
-    advice = []
-    for switch, output in followed_switches(survey(without_rules(await read_surroundings(client)))):
-        what = f"{output.path} follows the changes of {switch.dest}, but does not take its position at a start"
-        advice.append((what, f"if it should, give {switch.path} the kind running or open"))
-    return advice
+    return await advice.planned_findings(client)
 
 
 async def affected_entries(client: Client, written: Mapping[Path, Any], deleted: Collection[Path]) -> list[str]:

@@ -49,6 +49,6 @@ def test_each_remedy_of_plan_and_doctor_has_a_row_or_a_reason() -> None:
     gone = LISTED.keys() - {remedy.text for remedy in found}
     assert not gone, "remove these from remedies.txt"
     followed = {heading.removeprefix("== ") for heading in LISTED.values() if heading.startswith("== ")}
-    source = Path(__file__).with_name("test_advice_with_processes.py").read_text(encoding="utf-8")
+    source = "".join(file.read_text(encoding="utf-8") for file in Path(__file__).parent.glob("test_advice_*.py"))
     with_processes = {name.replace("_", " ") for name in re.findall(r"^def test_(\w+)", source, re.MULTILINE)}
     assert followed.union(LONG) <= {row.name for row in ROWS} | with_processes

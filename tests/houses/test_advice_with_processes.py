@@ -452,31 +452,3 @@ values:
         real_house.write(house + "  home.fan: {kind: switch, area: Shed}\n")
         real_house.apply()
         owner.misses("cannot use the room", "doctor")
-
-
-def test_a_person_and_a_gateway_get_an_account_each(real_house: RealHouse, owner: Reader) -> None:
-    real_house.write(HELPER)
-    with real_house.up():
-        owner.types("kv web invite eva")
-        owner.types("kv mqtt login owntracks --user eva")
-        owner.types("kv mqtt login shelly")
-        assert "a gateway" not in real_house.kv("doctor", code=None)
-        owner.types("kv user add shelly --group family")
-        owner.types(owner.reads("run (kv user remove shelly), repeat kv mqtt login", "doctor")[1])
-        owner.types("kv mqtt login shelly")
-        owner.types("kv web invite michelle")
-        owner.misses("a gateway", "doctor")
-
-
-def test_a_text_with_swapped_letters_gets_its_own_order(real_house: RealHouse, owner: Reader) -> None:
-    port = free_port()
-    meter = f'agents: {{modbus: {{host: "127.0.0.1:{port}", order: dcba}}}}\n'
-    serial = "values:\n  home.serial:\n    modbus:\n      register: 0\n      type: text\n"
-    real_house.write(meter + serial)
-    with running(real_house, "agent", "simulate", "modbus", "--port", port), real_house.up():
-        owner.types(f"kv modbus write 127.0.0.1:{port} 0 AB --type text --order badc")
-        real_house.until("home.serial", "BA")
-        order = owner.reads(r"give it (\w+) if its letters are swapped, or else abcd", "doctor")[1]
-        real_house.write(f"{meter}{serial}      order: {order}\n")
-        assert "warning" not in real_house.kv("apply", "--yes", code=None)
-        real_house.until("home.serial", "AB")

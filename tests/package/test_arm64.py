@@ -82,10 +82,10 @@ def start_amd64_machine(attic: User, dist: Path) -> None:
 
 
 def join_arm64_machine(attic: User, shed: User, dist: Path, work: Path) -> None:
-    # The image has no twin for amd64, so it has the name that it was pushed with.
     write_pulling_compose(work / "kvnode-compose", IMAGES["agent"])
     reference = IMAGES["agent"].reference
-    shed.machine.sh(f"docker buildx imagetools create --prefer-index=false --tag {reference} {reference}-arm64")
+    # shed's engine is amd64. From a tag with both architectures, it would take the other image.
+    shed.machine.sh(f"docker pull {reference}-arm64; docker tag {reference}-arm64 {reference}")
     archive = pack(work / "kvnode-compose", work / f"kvnode-{VERSION}-compose.tar.gz", "0")
     install_downloads(shed, Downloads.in_folder(dist)._replace(archive=archive))
     inviting = attic.start("kv cluster invite shed")

@@ -6,7 +6,6 @@ import json
 import shutil
 import sys
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -138,11 +137,10 @@ def test_services_without_a_house_are_upgraded(old_host: Callable[[str], Host]) 
         attic(f"kv set {path} '{json.dumps(value)}'")
     attic("for name in attic buttons; do kv agent install gpio $name --chip sim:127.0.0.1:21617; done")
     attic("kv agent install series house")
-    with ThreadPoolExecutor(1) as pool:
-        for kind in ("rules", "series"):
-            installing = pool.submit(cellar, f"kv agent install {kind} house")
-            eventually(attic, f"kv agent admit {kind} house | grep {kind}-house-cellar")
-            installing.result()
+    for kind in ("rules", "series"):
+        cellar(f"kv agent install {kind} house")
+        eventually(attic, f"kv agent admit {kind} house | grep {kind}-house-cellar")
+        cellar(f"kv agent install {kind} house")
     check_rule(cellar, attic)
 
     cellar("systemctl stop kvagent-series-house")
@@ -167,3 +165,16 @@ def test_services_without_a_house_are_upgraded(old_host: Callable[[str], Host]) 
 
     attic.power_off()
     eventually(cellar, has_missed_point)
+
+
+def test_a_wall_button_gets_its_right_as_the_doctor_says(old_host: Callable[[str], Host], tmp_path: Path) -> None:
+    buttons = {"chip": "sim:127.0.0.1:21617"}
+    agents = {"gpio.buttons": buttons, "gpio.buttons.pump": ENTRIES["agent.gpio.buttons.pump"]}
+    (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": {"attic": {}}, "agents": agents}))
+    attic = old_host("attic")
+    attic("kv up /mnt/house --install; apt-get install -y /mnt/later.deb")
+    eventually(attic, f"kv status | grep -x 'version {upcoming_version()}'")
+    eventually(attic, "kv doctor | grep 'kv apply'", timeout_s=60)
+    attic("kv apply /mnt/house --yes")
+    eventually(attic, "kv doctor")
+    check_rule(attic, attic)

@@ -99,9 +99,9 @@ async def configuration_warnings(client: Client, top: Path) -> list[str]:
     return [line for plugin in _uses_plugins() for line in await plugin.configuration_warnings(client, top)]
 
 
-async def configuration_advice(client: Client) -> list[tuple[str, str]]:
-    """Return what may surprise in the agents' configuration, each with a step to take."""
-    return [advice for plugin in _uses_plugins() for advice in await plugin.configuration_advice(client)]
+async def planned_findings(client: Client) -> list[tuple[str, str, str, str]]:
+    """Return the findings of ``kv doctor`` that need the plans of the agents, from the same plug-in."""
+    return [finding for plugin in _uses_plugins() for finding in await plugin.planned_findings(client)]
 
 
 def _uses_plugins() -> list[ModuleType]:

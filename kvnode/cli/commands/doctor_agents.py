@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 from kvnode.cli.checks.entry_checks import (
     KEYS,
     WITH_PATTERNS,
-    configuration_advice,
     configuration_warnings,
+    planned_findings,
     star_mistakes,
     system_mistakes,
 )
@@ -184,8 +184,8 @@ async def _doubtful(client: Client) -> AsyncIterator[Finding]:
     if await client.children(_CONFIGURATION, limit=1):
         for line in await configuration_warnings(client, _CONFIGURATION):
             yield "warning", "configuration", line, "correct it in the house's files, or with kv edit"
-        for what, way in await configuration_advice(client):
-            yield ADVICE, "configuration", what, way
+        for finding in await planned_findings(client):
+            yield finding
 
 
 async def _far_rules(client: Client) -> AsyncIterator[Finding]:

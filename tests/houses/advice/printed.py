@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 ROOT: Final = Path(__file__).parents[3]
 DOCTOR: Final = re.compile(
     r"kvnode/(cli/commands/doctor|node/diagnosis/|service/host_checks|model/holds|building/access/losses)"
+    r"|kvhouse/commands/advice"
 )
 PLAN: Final = re.compile(
     r"kvhouse/(planning/|losses|gateways|commands/shared|host/leaving|host/inheritance)|/rules/checking/|/mqtt/templates/checking"
