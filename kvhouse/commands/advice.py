@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import suppress
 
 from kvagents.framework.cli.admitting import Candidate, held_rules
-from kvagents.framework.cli.outdated_rights import outdated_rights
 from kvagents.framework.running.edits import read_surroundings
 from kvagents.framework.running.lint import followed_switches
 from kvagents.framework.running.rights import user_of
 from kvagents.framework.running.survey import Survey, survey, without_rules
 from kvhouse.planning.grants import held_grants
+from kvhouse.planning.outdated_rights import outdated_rights
 from kvnode.client import Client, Refused
 from kvnode.core.path import Path
 from kvnode.security.rights import rights_of
