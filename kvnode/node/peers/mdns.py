@@ -156,14 +156,11 @@ async def announced(
 ) -> AsyncIterator[None]:
     """Announce the node at these local addresses for the duration of the block.
 
-    Raises StartError if links are not `encrypted` or mDNS is unavailable.
+    Raises StartError if links are not `encrypted`, and MdnsUnavailable.
     """
     if not encrypted:
         raise StartError("mdns: a node announces itself only if its links are encrypted; secure the cluster first")
-    try:
-        zeroconf = await anyio.to_thread.run_sync(_announce, name, cluster, hosts, port, service, interfaces)
-    except MdnsUnavailable as err:
-        raise StartError(f"mdns: {err}") from err
+    zeroconf = await anyio.to_thread.run_sync(_announce, name, cluster, hosts, port, service, interfaces)
     try:
         yield
     finally:
@@ -179,7 +176,8 @@ async def keep_announced(
 ) -> None:
     """Announce again whenever the addresses change: after a power cut, DHCP may answer late.
 
-    If a caller waits for `started`, the first announcement raises StartError. Other failures are logged once.
+    If a caller waits for `started`, the first announcement raises StartError for a wrong setting. Other failures are
+    logged once, and tried again. An announcement is only a hint, so a network without mDNS must not stop the node.
     """
     failure = ""
     while True:
@@ -193,9 +191,12 @@ async def keep_announced(
                     await anyio.sleep(recheck_s)
                     if hosts() != current:
                         break
-        except StartError as err:
+        except (StartError, MdnsUnavailable) as err:
             if started is not None:
-                raise
+                if isinstance(err, StartError):
+                    raise
+                started()
+                started = None
             if str(err) != failure:
                 failure = str(err)
                 _log.warning("cannot announce the node", extra={"why": failure})

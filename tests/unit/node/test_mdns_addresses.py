@@ -9,7 +9,7 @@ import ifaddr
 import pytest
 
 from kvnode.node.errors import StartError
-from kvnode.node.peers.mdns import is_neighbour, keep_announced, machine_hosts
+from kvnode.node.peers.mdns import MdnsUnavailable, is_neighbour, keep_announced, machine_hosts
 from kvnode.transport.address import parse_address
 
 
@@ -45,3 +45,21 @@ async def test_a_late_address_is_announced_even_after_a_failure():
     with anyio.CancelScope() as scope:
         await keep_announced(announce, lambda: [next(addresses, "new")], lambda: seen.append("started"), 0)
     assert seen == ["old", "started", "new", "new"]
+
+
+@pytest.mark.anyio
+async def test_a_node_starts_without_mdns_and_announces_itself_once_it_can(caplog):
+    seen = []
+
+    @asynccontextmanager
+    async def announce(hosts):
+        seen.append("attempt")
+        if seen.count("attempt") < 3:
+            raise MdnsUnavailable("mDNS cannot be used here: Address already in use")
+        scope.cancel()
+        yield
+
+    with anyio.CancelScope() as scope:
+        await keep_announced(announce, lambda: ["host"], lambda: seen.append("started"), 0)
+    assert seen == ["attempt", "started", "attempt", "attempt"]
+    assert caplog.messages == ["cannot announce the node"]
