@@ -49,6 +49,9 @@ def written(form: Form) -> dict[str, Any]:
 def test_a_recipe_of_the_manual_survives_the_editor(name: str) -> None:
     entry = RULES[name]
     assert next(yaml_text.load_all(as_text(entry))) == entry
+    if "compute" in entry:  # the editor shows it as text
+        assert DRAFT.form(entry) is None
+        return
     assert edited(entry, form_of(entry), form_of(entry)) == entry
 
     def meaning(attributes: dict[str, Any]) -> Any:

@@ -1,4 +1,4 @@
-"""Names that are made from titles become stored paths, so they must stay as version 1.0.0 made them."""
+"""Names that are made from titles become stored paths, so they must stay. Decomposed accents count as composed."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kvagents.rules.parsing.rooms import _folded
         (" _Küche: Licht--2_ ", "küche_licht_2", "küche_licht_2", "küche_licht_2"),
         ("Große Straße", "große_straße", "große_straße", "grosse_strasse"),
         ("CO₂ m²", "co2_m2", "co₂_m²", "co₂_m²"),
-        ("Ku\u0308che", "küche", "ku_che", "ku_che"),
+        ("Ku\u0308che", "küche", "küche", "küche"),
         ("厨房 AP", "厨房_ap", "厨房_ap", "厨房_ap"),
         ("?!", "", "new", ""),
         ("a" * 61, "a" * 61, "a" * 60, "a" * 61),
