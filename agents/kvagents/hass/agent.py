@@ -249,7 +249,8 @@ class _Run:
             return
         for device in self._view.devices:
             for value in device.values:
-                path, source = value.path, value.source
+                path = value.path
+                source = value.source
                 if value_topic(path) not in wanted:
                     continue
                 found = await reading_at(self._link.kv, path)

@@ -105,7 +105,8 @@ class Converter:
         """Return False if a command such as ``050`` may be meant as text."""
         if self.pairs:
             return command not in self.results
-        return not self.takes_text or self.is_linear or bool(self.curve) or self.inverse is not None
+        calculates = self.is_linear or bool(self.curve) or self.inverse is not None
+        return calculates or not self.takes_text
 
     @property
     def results(self) -> tuple[Any, ...]:
