@@ -167,14 +167,16 @@ def test_services_without_a_house_are_upgraded(old_host: Callable[[str], Host]) 
     eventually(cellar, has_missed_point)
 
 
-def test_a_wall_button_gets_its_right_as_the_doctor_says(old_host: Callable[[str], Host], tmp_path: Path) -> None:
+def test_a_house_signs_the_new_right_of_a_wall_button(old_host: Callable[[str], Host], tmp_path: Path) -> None:
     buttons = {"chip": "sim:127.0.0.1:21617"}
     agents = {"gpio.buttons": buttons, "gpio.buttons.pump": ENTRIES["agent.gpio.buttons.pump"]}
     (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": {"attic": {}}, "agents": agents}))
     attic = old_host("attic")
-    attic("kv up /mnt/house --install; apt-get install -y /mnt/later.deb")
+    attic("kv up /mnt/house --install")
+    has_right = "kv may gpio-buttons read @.sources.home.pump"
+    assert attic(f"{has_right} || true").startswith("no")
+    attic("apt-get install -y /mnt/later.deb")
     eventually(attic, f"kv status | grep -x 'version {upcoming_version()}'")
-    eventually(attic, "kv doctor | grep 'kv apply'", timeout_s=60)
-    attic("kv apply /mnt/house --yes")
+    eventually(attic, has_right)
     eventually(attic, "kv doctor")
     check_rule(attic, attic)
