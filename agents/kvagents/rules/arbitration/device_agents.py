@@ -51,7 +51,7 @@ class DeviceAgents:
             has_same_time = known is not None and known.decision.since == decision.since
             had_manual_change = known is not None and known.decision.manual_change_id
             has_lost_manual_change = had_manual_change and not decision.manual_change_id
-        if is_fenced and has_same_time and has_lost_manual_change:
+            if is_fenced and has_same_time and has_lost_manual_change:
                 return command
             records[agent] = _Record(decision, last, _time_of_manual_change(decision, known))
             return command
