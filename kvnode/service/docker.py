@@ -194,9 +194,14 @@ class Docker:
 
 
 async def _exit_code(process: subprocess.Popen[Any]) -> int:
-    while process.poll() is None:  # noqa: ASYNC110  # a thread would delay the end after Ctrl-C
+    """Wait by polling, since a thread would delay the end after Ctrl-C.
+
+    A Ctrl-C at the very start also ends the process, before it has a session. The first pause lets it cancel this task.
+    """
+    while True:
         await anyio.sleep(POLL_S)
-    return int(process.returncode)
+        if (code := process.poll()) is not None:
+            return code
 
 
 def _last_line(text: str) -> str:
