@@ -91,6 +91,7 @@ class Knxd:
         self._url = f"local:{socket}"
         self.presses = 0
         self.writes = Counter[str]()
+        """By address. Those of :meth:`Api.taps` count as ``tap``, since a page waits longer for one than a check."""
         self._dial = 0
         self._values: dict[str, str] = {}
         in_background(self._listen)
@@ -100,7 +101,8 @@ class Knxd:
         for line in subprocess.Popen(command, stdout=subprocess.PIPE, text=True).stdout:
             if line.startswith("Write"):
                 address, value = line.split(" to ")[1].split(":")
-                self.writes[address] += 1
+                is_tap = (address, value.strip()) == ("1/0/4", "00")
+                self.writes["tap" if is_tap else address] += 1
                 self._values[address] = value.strip()
 
     def shows(self, address: str, number: int) -> bool:
@@ -260,6 +262,7 @@ class Api:
         self._context.load_verify_locations(cadata=ssl.get_server_certificate((ADDRESS, 27580)))
         self._context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         self._headers = {"Content-Type": "application/json"}
+        self.tap_count = 0
         reply = self._ask("POST", "session", json.dumps({"user": "owner", "password": token}), 30)
         self._headers["Cookie"] = reply.getheader("Set-Cookie").partition(";")[0]
 
@@ -270,6 +273,7 @@ class Api:
 
     def taps(self) -> bool:
         """Return True if a command, as the page sends it, reaches its device."""
+        self.tap_count += 1
         with suppress(OSError, http.client.HTTPException):
             return self._ask("POST", "commands/home.gauge", "0", 3 * ANSWER_S).status == 200
         return False

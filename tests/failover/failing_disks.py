@@ -89,6 +89,7 @@ def main(runs: int) -> None:
             results = [strike(tour, disks, fault) for _ in range(runs)]
             medians = (f"{key} {statistics.median(one[key] for one in results):.1f} s" for key in results[0])
             say(f"load {os.getloadavg()[0]:.1f}: {fault} disk: {', '.join(medians)}")
+        assert 0 < tour.bus.writes["tap"] <= tour.api.tap_count, "taps have acted twice"
         tour.browser.close()
         expect_content_doctor(tour.hosts, but=("MiB are free",))  # these disks are small
 
