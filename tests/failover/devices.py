@@ -91,7 +91,9 @@ class Knxd:
         self._url = f"local:{socket}"
         self.presses = 0
         self.writes = Counter[str]()
-        """By address. Those of :meth:`Api.taps` count as ``tap``, since a page waits longer for one than a check."""
+        self.zeros = Counter[str]()
+        self.counts_zeros_apart = set[str]()
+        """The addresses at which a write of 0 counts in `zeros`, and not in `writes`."""
         self._dial = 0
         self._values: dict[str, str] = {}
         in_background(self._listen)
@@ -101,8 +103,8 @@ class Knxd:
         for line in subprocess.Popen(command, stdout=subprocess.PIPE, text=True).stdout:
             if line.startswith("Write"):
                 address, value = line.split(" to ")[1].split(":")
-                is_tap = (address, value.strip()) == ("1/0/4", "00")
-                self.writes["tap" if is_tap else address] += 1
+                counter = self.zeros if address in self.counts_zeros_apart and value.strip() == "00" else self.writes
+                counter[address] += 1
                 self._values[address] = value.strip()
 
     def shows(self, address: str, number: int) -> bool:

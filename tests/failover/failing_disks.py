@@ -18,6 +18,8 @@ from tests.failover.tour import QUIET_S, Tour, say, standing_of, touring
 
 EXT4_SHUTDOWN = 0x8004587D
 WITHOUT_FLUSH = struct.pack("I", 2)
+GAUGE = "1/0/4"
+"""A tap writes 0 there, and the rule never does."""
 
 
 class Disk:
@@ -85,11 +87,12 @@ def main(runs: int) -> None:
             stack.callback(disk.remove)
         tour.build()
         tour.checks["tap"] = tour.api.taps
+        tour.bus.counts_zeros_apart.add(GAUGE)  # a host that wakes may carry out a tap for which a page still waits
         for fault in ("broken", "hung"):
             results = [strike(tour, disks, fault) for _ in range(runs)]
             medians = (f"{key} {statistics.median(one[key] for one in results):.1f} s" for key in results[0])
             say(f"load {os.getloadavg()[0]:.1f}: {fault} disk: {', '.join(medians)}")
-        assert 0 < tour.bus.writes["tap"] <= tour.api.tap_count, "taps have acted twice"
+        assert 0 < tour.bus.zeros[GAUGE] <= tour.api.tap_count, "taps have acted twice"
         tour.browser.close()
         expect_content_doctor(tour.hosts, but=("MiB are free",))  # these disks are small
 
