@@ -21,7 +21,7 @@ def test_all_hear_the_truth_in_the_end(seeds: tuple[int, ...] | range) -> None:
 
 @pytest.mark.slow
 def test_devices_that_take_new_ids_are_shown_truly_too() -> None:
-    for seed in (*range(20), 369, 992):
+    for seed in (*range(20), 254, 369, 992):
         assert not history(seed, new_ids=True)[0], f"python -m tests.agents.mqtt.histories --trace {seed} --new-ids"
 
 

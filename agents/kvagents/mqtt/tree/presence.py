@@ -59,6 +59,8 @@ class _Loss:
     """None once it is published."""
     is_doubtful: bool
     """True if this broker was paused, so that the client may have been elsewhere for a while."""
+    alive_at: float
+    """The latest time at which the client was certainly on this connection."""
 
 
 class Departure(NamedTuple):
@@ -91,6 +93,8 @@ class Presence:
         self._twins: Final = TwinIndex()
         self._lost: dict[str, _Loss] = {}
         self._paused_until = -math.inf
+        self._stall = (-math.inf, -math.inf)
+        """The start of the last stall, and the time until which the input from within it was read."""
         self._alive: dict[str, float] = {}
         """The time at which each host was last seen, on this broker's monotonic clock."""
         self._firing: set[str] = set()
@@ -138,8 +142,14 @@ class Presence:
                 delay_s = min(will.properties.get(Property.WILL_DELAY, 0), connection.session.expiry_s)
             message = None if will is None else will_message(will_value(will), client)
             due = now + max(delay_s, self.grace_s)
-            self._lost[client] = _Loss(present, now, due, message, now <= self._paused_until)
+            is_doubtful = now <= self._paused_until
+            self._lost[client] = _Loss(present, now, due, message, is_doubtful, alive_at=self._alive_at(connection))
         return present
+
+    def _alive_at(self, connection: Connection) -> float:
+        """Input that has waited through a stall may be as old as its start. The client may have moved since."""
+        began_at, read_until = self._stall
+        return began_at if began_at <= connection.heard <= read_until else connection.heard
 
     def review_wills(self, is_allowed: Callable[[Connection], bool]) -> list[str]:
         """Apply changed rights to the wills. Return the clients whose entries must be written again."""
@@ -266,6 +276,10 @@ class Presence:
         self._since = now
         self._alive.clear()
 
+    def stalled(self, began_at: float, read_until: float) -> None:
+        """Note that this broker has read no input for a while, and reads what has waited until `read_until`."""
+        self._stall = (began_at, read_until)
+
     def paused(self, now: float) -> None:
         """Note that this broker has just resumed after a long pause."""
         self.restarted(now)
@@ -280,16 +294,16 @@ class Presence:
         found = []
         for loss in self._lost.values():
             if loss.will is not None and not loss.will.retain and loss.due <= now and not loss.is_doubtful:
-                if not self._has_returned(loss.present, loss.will):
+                if not self._has_returned(loss, loss.will):
                     found.append(loss.will)
                 loss.will = None
         return found
 
-    def _has_returned(self, lost: Present, will: Message) -> bool:
+    def _has_returned(self, loss: _Loss, will: Message) -> bool:
         """Return True if a twin is connected that came after a lost client was last heard."""
-        heard = lost.connection.heard
+        lost = loss.present
         local = self._by_will.get(key_of(will))
-        if local and next(reversed(local.values())).connection.since > heard:
+        if local and next(reversed(local.values())).connection.since > loss.alive_at:
             return True
         twins = self._twins.of(will)
         if twins is None or lost.since is None:
@@ -297,7 +311,7 @@ class Presence:
         twin = twins.last_seen(but=lost.number)
         if twin is None or twin.connection.rpartition(".")[0] == self._run:
             return False
-        return twin.seen_at > heard and twin.stamp > lost.since
+        return twin.seen_at > loss.alive_at and twin.stamp > lost.since
 
     def lost_due(self, now: float) -> Iterator[Departure]:
         """Yield the lost clients whose will is due."""
@@ -311,13 +325,13 @@ class Presence:
 
     def _of_lost_client(self, client: str, loss: _Loss, *, is_witnessed: bool) -> Departure:
         entry = self.entries.get(client)
-        if loss.will is None or self._has_returned(loss.present, loss.will):
+        if loss.will is None or self._has_returned(loss, loss.will):
             return Departure(client, entry, None)
         stands_until = 0
         twins = self._twins.of(loss.will)
         if is_witnessed and twins is not None:
             twin = twins.last_seen(but=loss.present.number)
-            if twin is not None and twin.seen_at <= loss.present.connection.heard:
+            if twin is not None and twin.seen_at <= loss.alive_at:
                 stands_until = twins.newest.stamp
         return Departure(client, entry, loss.will, is_witnessed=is_witnessed, stands_until=stands_until)
 

@@ -40,6 +40,8 @@ PAUSE_S: Final = 5.0
 LATE_S: Final = 2.5
 """After a longer gap, client input waits for :data:`READING_S` while the tree is read."""
 READING_S: Final = 0.2
+BACKLOG_S: Final = 1.0
+"""For this long after such a gap, a client's input may have been sent at any time within it."""
 JUDGE_S: Final = 1.0
 """The time allowed after reconnecting for the node to report where clients have moved."""
 MAX_IN_FLIGHT: Final = 20_000
@@ -245,6 +247,7 @@ class TreeUpstream:
         self._active_at = now
         if gap_s > LATE_S:
             self._reading_until = now + READING_S
+            self.presence.stalled(began_at=now - gap_s, read_until=now + BACKLOG_S)
         if gap_s > PAUSE_S:
             self._state.following_since = now
             self.presence.paused(now)
