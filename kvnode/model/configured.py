@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
@@ -26,7 +26,7 @@ class Configured(NamedTuple):
 
 
 def configured_outputs(entries: Mapping[Path, Mapping[str, Any]]) -> Iterator[Configured]:
-    """Yield each enabled entry that has a ``src`` or adopts a device.
+    """Yield each enabled entry that has a ``src`` or adopts a device, unless it takes commands at that very path.
 
     Attributes are inherited from the entries above. An inherited path is extended by the rest of the entry's path.
     """
@@ -42,8 +42,15 @@ def configured_outputs(entries: Mapping[Path, Mapping[str, Any]]) -> Iterator[Co
         if not (attributes.get("src") or is_adopted) or attributes.get("enabled") is False:
             continue
         key = "dest" if attributes.get("dest") else "state"
-        base = attributes.get(key)
-        if isinstance(base, (str, Path)) and str(base) != str(attributes.get("src")):
-            with suppress(PathError):
-                path = (Path.parse(base) if isinstance(base, str) else base) / entry[len(givers[key]) :]
-                yield Configured(entry, path, is_adopted)
+        paths = {name: _extended(attributes[name], entry[len(givers[name]) :]) for name in givers.keys() & {key, "src"}}
+        path = paths.get(key)
+        if path is not None and path != paths.get("src"):
+            yield Configured(entry, path, is_adopted)
+
+
+def _extended(base: object, rest: Sequence[Any]) -> Path | None:
+    """Return the path that an attribute gives to an entry `rest` below it, or None if the attribute is no path."""
+    with suppress(PathError):
+        if isinstance(base, (str, Path)):
+            return (Path.parse(base) if isinstance(base, str) else base) / tuple(rest)
+    return None

@@ -28,3 +28,9 @@ def test_outputs_agree_with_the_plan(shared, own, outputs):
     entries = {root: {"host": "meter.lan", **shared}, root / "relay": COIL | own}
     planned = [str(path) for path, source in survey(entries).points.items() if source.set is not None]
     assert [str(output.path) for output in configured_outputs(entries)] == outputs == planned
+
+
+def test_a_path_at_which_an_entry_takes_commands_is_no_device():
+    root = Path.parse("agent.onewire.attic")
+    entries = {root: {"dest": "home.attic"}, root / "pump": {"attr": "PIO.1", "src": "home.attic.pump"}}
+    assert list(configured_outputs(entries)) == []
