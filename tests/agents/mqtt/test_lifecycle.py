@@ -168,7 +168,8 @@ def test_in_the_whole_catalogue_a_plain_name_holds_the_plain_value(tmp_path) -> 
             names = [element_of(entity.name) for entity in device.entities]
             assert len(set(names)) == len(names), model["model"]
             for name, entity in zip(names, device.entities, strict=True):
-                assert name not in plain or entity.key == name, (model["model"], entity.key)
+                own_keys = (name, f"switch_{name}")  # some devices call their main switch power
+                assert name not in plain or entity.key in own_keys, (model["model"], entity.key)
 
 
 def test_a_garage_door_obeys_by_its_own_path(renderer: Renderer) -> None:
