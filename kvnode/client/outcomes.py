@@ -16,7 +16,7 @@ from kvnode.model.device_model.entrances import OPENING_S, is_awaited, is_opener
 from kvnode.model.groups import result_of_all
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
 from kvnode.model.points import Points
-from kvnode.model.sources import ACTION, STATUS, Source
+from kvnode.model.sources import STATUS, Source
 
 from .entries import Entries
 from .errors import KvError
@@ -175,8 +175,7 @@ class _Waiting:
         }
 
     def _fails_for_good(self, path: Path, source: Source) -> bool:
-        is_single = source.accepts == ACTION or source.kind == "lock"
-        return is_single and self.result(path).outcome is Outcome.FAILED
+        return source.is_sent_once and self.result(path).outcome is Outcome.FAILED
 
     def _is_visible(self, source: Source) -> bool:
         return source.agent in self._points.statuses

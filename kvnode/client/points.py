@@ -22,10 +22,10 @@ from kvnode.model.fencing import DEPOSED
 from kvnode.model.groups import Group, Member, reading_of
 from kvnode.model.holds import HOLDS, Decision, Intent, Mark
 from kvnode.model.kinds import device_types
-from kvnode.model.outcomes import Outcome, Result, record_of
+from kvnode.model.outcomes import DEFAULT_COMMAND_AGE_S, Outcome, Result, record_of
 from kvnode.model.points import TYPES, Point, Points, may_be_part
 from kvnode.model.quality import Verdict
-from kvnode.model.sources import STATUS, Source, agent_path, declaration_in
+from kvnode.model.sources import STATUS, Quality, Source, agent_path, declaration_in
 from kvnode.model.trial import HELD_BACK
 from kvnode.model.with_groups import WithGroups
 
@@ -316,8 +316,11 @@ async def read_point(client: Entries, path: Path) -> PointState:
     held = point.command if decision is None else decision.via or point.command
     safety = None if holder is None else await visible(client, HOLDS / held / (holder,))
     result = None if command is None else points.result(path, command, now)
-    if result is not None and command is not None and _awaits_its_agent(points, path, command, now):
-        result = Result(Outcome.PENDING, result.message)
+    if result is not None and command is not None and not _is_answered(points, path, command):
+        if _has_absent_agent(points, path, now):
+            result = Result(Outcome.PENDING, result.message)
+        elif verdict.quality is Quality.LOST and _can_wait(points.sources[path], command, decision, now):
+            result = Result(result.outcome, result.message, is_retried=result.outcome is Outcome.FAILED)
     return PointState(point, reading, verdict, command, as_reported(result, command, reading), decision, safety)
 
 
@@ -334,13 +337,22 @@ def as_reported(result: Result | None, command: Reading | None, reading: Reading
     return Result(Outcome.DONE) if is_met else result
 
 
-def _awaits_its_agent(points: Points, path: Path, command: Reading, now: datetime) -> bool:
-    """Return True for a command without an answer, which its absent agent may still carry out."""
+def _is_answered(points: Points, path: Path, command: Reading) -> bool:
     last = points.last(path)
-    if last is not None and last.dot == str(command.dot):
-        return False
+    return last is not None and last.dot == str(command.dot)
+
+
+def _has_absent_agent(points: Points, path: Path, now: datetime) -> bool:
     agent = points.sources[path].agent
     return agent in points.statuses and points.statuses[agent].absence(agent, now) is not None
+
+
+def _can_wait(source: Source, command: Reading, decision: Decision | None, now: datetime) -> bool:
+    """Return True if an agent would still carry out this command, were its device back now."""
+    if source.is_sent_once:
+        return False
+    age_s = (now - command.time).total_seconds()
+    return age_s < ((decision and decision.command_age) or DEFAULT_COMMAND_AGE_S)
 
 
 def command_path(path: Path, source: Source | None) -> Path:

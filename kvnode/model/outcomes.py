@@ -19,6 +19,8 @@ from .quality import DISABLED, Verdict
 from .sources import Quality, Source, agent_path
 
 COMMANDS: Final = Path(("@", "commands"))
+DEFAULT_COMMAND_AGE_S: Final = 60.0
+"""For this long, a command waits for a device that is out of reach."""
 _RULE_AS_AUTHOR: Final = r"(?<![^\s(])(?<!agent )(rule )?rules/"
 
 

@@ -112,6 +112,11 @@ class Source:
     relay: Path | None = None
     """For the position and the movement of a door that is made of a relay and contacts, the point of that relay."""
 
+    @property
+    def is_sent_once(self) -> bool:
+        """True for an action and a lock, whose commands do not wait for a device that is out of reach."""
+        return self.accepts == ACTION or self.kind == "lock"
+
     def value(self) -> dict[str, Any]:
         """Return the source as the value of an entry."""
         more = {

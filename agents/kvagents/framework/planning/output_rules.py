@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final
 
-DEFAULT_COMMAND_AGE_S: Final = 60.0
+from kvnode.model.outcomes import DEFAULT_COMMAND_AGE_S as DEFAULT_COMMAND_AGE_S
+
 DEFAULT_FAIL_SAFE_AFTER_S: Final = 30.0
 
 

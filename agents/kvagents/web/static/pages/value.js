@@ -24,6 +24,7 @@ import { WeekCard } from "../week_card.js";
 const QUALITIES = { fresh: "up to date", stale: "out of date", fault: "the device reports a fault", lost: "no contact with the device", missing: "no value", unknown: "not confirmed" };
 const VERSIONS = 20;
 const RELOAD_MS = 1000;
+const RETRY_LOOK_MS = 5000;
 const KEEP = { versions: 1000, days: 31 };
 const LISTED = 8;
 const MOST_PARTS = 200;
@@ -44,7 +45,7 @@ export default function value(kv) {
   let next = null;
   /** The uses of the device at `path`. @type {{path: string, rows: {entry: string, mode: string, pattern: string}[]} | null} */
   let uses = null;
-  /** The server's answer about the last command, and the entries that it was asked for. @type {{key: string, command?: {outcome: string, message?: string}}} */
+  /** The server's answer about the last command, and the entries that it was asked for. @type {{key: string, command?: {outcome: string, message?: string, retried?: boolean}}} */
   let outcome = { key: "" };
   /** Loaded only to find the thermometer in a thermostat's room. @type {House | null} */
   let house = null;
@@ -191,7 +192,8 @@ export default function value(kv) {
   function lastCommand(what) {
     const [command, record] = values.commandPaths(what.source).map((one) => live.get(one));
     if (!command) return undefined;
-    const key = `${command.dots} ${record?.dots} ${values.judge(path)}`;
+    const tick = outcome.command?.retried ? Math.floor(performance.now() / RETRY_LOOK_MS) : ""; // no write ends the trying
+    const key = `${command.dots} ${record?.dots} ${values.judge(path)} ${tick}`;
     if (key !== outcome.key && live.node) {
       const mine = (outcome = { key, command: outcome.command });
       api.load(`points/${api.place(path)}`).then((point) => ((mine.command = point.command), changed()), () => {});
