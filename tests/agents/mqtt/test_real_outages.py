@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
-import struct
+import sys
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -15,67 +16,72 @@ from kvagents.mqtt.io.unsent_file import MESSAGES
 from kvagents.mqtt.report_times import MAY_BE_LOST
 from kvagents.mqtt.tree.backlog import MAX_BACKLOG
 from kvnode.client import sync
-from kvnode.testing.processes import NodeProcess
+from kvnode.testing.processes import NodeProcess, environment
 from tests.agents.mqtt.brokers import BrokerProcess
 from tests.agents.mqtt.test_two_hosts import WAIT_S, Client
-from tests.support.houses import RealHouse, real_house
+from tests.integration.points.lamps import spawn
 from tests.support.nodes import wait_for
 
-__all__ = ["real_house"]
 pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.timeout(300)]
 
 STALL_S = 10
-HOUSE = """
-values:
-  home.leak: {kind: leak, mqtt: {topic: cellar/leak}}
-  home.last: {mqtt: {topic: cellar/last}}
-"""
+ENTRIES = {
+    "agent.mqtt.house.leak": {"topic": "cellar/leak", "kind": "leak", "dest": "home.leak"},
+    "agent.mqtt.house.last": {"topic": "cellar/last", "dest": "home.last"},
+}
 
 
-def node_pid(house: RealHouse) -> int:
-    with socket.socket(socket.AF_UNIX) as link:
-        link.connect(house.address.removeprefix("unix:"))
-        pid, _, _ = struct.unpack("3i", link.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
-    return pid
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[NodeProcess]:
+    """A node with an mqtt agent. In a house, the node would stand still only together with its broker."""
+    with ExitStack() as stack:
+        node = stack.enter_context(NodeProcess("a", tmp_path))
+        with sync.connect(node.address) as kv:
+            for path, entry in ENTRIES.items():
+                kv.set(path, entry)
+            words = ("agent", "run", "mqtt", "house", "--node", node.address, "--data", str(tmp_path / "agent"))
+            spawn(stack, sys.executable, "-m", "kvnode", *words, env=environment())
+            kv.wait_for("@.sources.home.last", timeout=WAIT_S)
+        yield node
 
 
-def test_a_house_loses_no_report_in_silence(real_house: RealHouse) -> None:
-    house = real_house
-    house.write(HOUSE)
-    with house.up():
-        sensor = Client(BrokerProcess(NodeProcess("unused", house.root), house.root, port=house.ports["broker"]))
-        sensor.paho.username_pw_set(*house.mqtt_login("sensor", "cellar"))
-        with sensor:
-            sensor.subscribe("cellar/last")
-            sensor.publish("cellar/leak", "false")
-            house.until("home.leak", False)
+def test_no_report_is_lost_in_silence(node: NodeProcess, tmp_path: Path) -> None:
+    def says(*words: str) -> str:
+        return " ".join(node.kv(*words, check=False).stdout.split())
 
-            pid = node_pid(house)
-            os.kill(pid, signal.SIGSTOP)
-            sensor.publish("cellar/leak", "true")
-            time.sleep(STALL_S)
-            sensor.publish("cellar/last", "1")
-            assert sensor.next() == ("cellar/last", b"1", False)
-            os.kill(pid, signal.SIGCONT)
-            house.until("home.leak", True)
-            house.until("home.last", 1)
+    def until(path: str, value: str) -> None:
+        wait_for(lambda: says("get", path) == value, f"{path} to be {value}")
 
-            os.kill(pid, signal.SIGKILL)
-            sensor.publish("cellar/leak", "false", qos=0)
-            house.until("home.leak", False)
-            assert MAY_BE_LOST not in house.kv("why", "home.leak")
+    with BrokerProcess(node, tmp_path) as broker, Client(broker) as sensor:
+        sensor.subscribe("cellar/last")
+        sensor.publish("cellar/leak", "false")
+        until("home.leak", "false")
 
-            pid = node_pid(house)
-            os.kill(pid, signal.SIGSTOP)
-            sensor.publish("cellar/first", "waits until the broker has noticed the stall")
-            sensor.publish("cellar/leak", "true")
-            for number in range(MAX_BACKLOG):
-                sensor.paho.publish(f"cellar/{number}", "1", qos=0)
-            sensor.publish("cellar/last", "2")
-            os.kill(pid, signal.SIGCONT)
-            house.until("home.last", 2)
-            wait_for(lambda: MAY_BE_LOST in house.kv("why", "home.leak", code=None), "the doubt")
-            assert "messages to cellar/leak and other topics are lost" in " ".join(house.kv("errors").split())
+        os.kill(node.pid, signal.SIGSTOP)
+        sensor.publish("cellar/leak", "true")
+        time.sleep(STALL_S)
+        sensor.publish("cellar/last", "1")
+        assert sensor.next() == ("cellar/last", b"1", False)
+        os.kill(node.pid, signal.SIGCONT)
+        until("home.leak", "true")
+        until("home.last", "1")
+
+        node.kill()
+        sensor.publish("cellar/leak", "false", qos=0)
+        node.start()
+        until("home.leak", "false")
+        assert MAY_BE_LOST not in says("why", "home.leak")
+
+        os.kill(node.pid, signal.SIGSTOP)
+        sensor.publish("cellar/first", "waits until the broker has noticed the stall")
+        sensor.publish("cellar/leak", "true")
+        for number in range(MAX_BACKLOG):
+            sensor.paho.publish(f"cellar/{number}", "1", qos=0)
+        sensor.publish("cellar/last", "2")
+        os.kill(node.pid, signal.SIGCONT)
+        until("home.last", "2")
+        wait_for(lambda: MAY_BE_LOST in says("why", "home.leak"), "the doubt")
+        assert "messages to cellar/leak and other topics are lost" in says("errors")
 
 
 def test_another_host_gets_a_message_that_has_waited_for_a_restart(tmp_path: Path) -> None:
