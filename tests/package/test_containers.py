@@ -107,13 +107,13 @@ def test_readings_and_commands_go_on_when_any_one_node_stops(podman: Podman, tmp
             eventually(kv, "verify")
 
 
-def test_a_single_node_warns_until_it_is_secured_as_the_manual_says(podman: Podman) -> None:
+def test_a_single_node_is_secured_as_the_manual_says_and_is_never_open(podman: Podman) -> None:
     lines = [
         line for line in commands_of("how-to/try-containers") if line.startswith("docker ") and "compose" not in line
     ]
     for line in lines:
         if line.startswith("docker rm"):
-            assert "THIS STORE IS OPEN" in podman.log("attic")
+            assert "OPEN" not in podman.log("attic")
         podman.typed(line, ROOT)
     eventually(podman, "exec", "attic", "kv", "set", "x", "1")
     assert "OPEN" not in podman.log("attic")
