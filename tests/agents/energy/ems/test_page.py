@@ -37,7 +37,7 @@ def test_it_shows_flows_plan_and_reasons_and_sets_the_mode(tab, web, node):
     why["parts"]["battery"] |= {"measured": 1200, "problem": "battery was told to <i>charge</i>"}
     write(node.address, past | {"home.energy.why": why, "home.energy.plan": outlook})
     tab.open(f"#/energy?period={start:%Y-%m-%d}").reload()
-    expect(page.get_by_role("row", name="Solar")).to_contain_text("18.00 kWh")
+    expect(page.get_by_role("row", name=re.compile("^Solar"))).to_contain_text("18.00 kWh")
     expect(page.get_by_role("row", name="Fed in")).to_contain_text("6.00 kWh")
     expect(page.locator(".sessions")).to_contain_text("12.5 kWh80 % solar")
     tab.press(page.get_by_text("Rules for battery"), "Enter")
