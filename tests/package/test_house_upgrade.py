@@ -178,5 +178,5 @@ def test_a_house_signs_the_new_right_of_a_wall_button(old_host: Callable[[str], 
     attic("apt-get install -y /mnt/later.deb")
     eventually(attic, f"kv status | grep -x 'version {upcoming_version()}'")
     eventually(attic, has_right)
-    eventually(attic, "kv doctor")
     check_rule(attic, attic)
+    eventually(attic, "kv doctor")
