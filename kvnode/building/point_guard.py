@@ -134,7 +134,7 @@ class PointGuard:
                 self._plain.clear()
             self._plain.add(change.path)
             return change
-        self._check_device(read, points, is_alone=len(batch) == 1)
+        self._check_device(read, points, batch)
         fitted = _fitted(read, points, batch) if points.is_point(read.path) else None
         if fitted is None or read is not change:
             return change
@@ -154,18 +154,18 @@ class PointGuard:
             why = f"nothing was switched: {path} shows the reading of a device; {_TO_COMMAND}; {_TO_MEAN_IT}"
         raise refused("read_only", path, why)
 
-    def _check_device(self, change: Change, points: Points, *, is_alone: bool) -> None:
+    def _check_device(self, change: Change, points: Points, batch: Sequence[Change]) -> None:
         """Refuse a value at the path of a whole device or group, or of a part that lies elsewhere or is missing."""
         path = change.path
         main = points.sources.get(points.main_of(path))
         mistake = points.misdirected(path) if main is None else None
         if points.group(path) is not None:
             # A group's own helper is written along with the commands to its members.
-            is_stray = not points.is_point(path) or (is_alone and not is_automatic(change.author))
+            is_stray = not points.is_point(path) or (len(batch) == 1 and not is_automatic(change.author))
         elif main is not None and main.set is None:
             is_stray = isinstance(unpacked(change.value), (int, float))  # a room with a sensor may have a note
         else:
-            is_stray = main is not None or mistake is not None
+            is_stray = main is not None or (mistake is not None and not _declares(batch, path))
         if is_stray and not self._takes_commands(path, points) and not self._settles(change):
             why = mistake or f"{path} stands for a device; {_TO_COMMAND}"
             raise refused("read_only", path, f"nothing was switched: {why}; {_TO_MEAN_IT}")
@@ -207,6 +207,12 @@ class PointGuard:
     def _entries(self) -> dict[Path, dict[str, Any]]:
         paths = [Path.from_key(key) for key, _ in self._tree.scan(AGENTS)]
         return {path: entry for path in paths if isinstance(entry := value_at(self._tree, path), dict)}
+
+
+def _declares(batch: Sequence[Change], path: Path) -> bool:
+    """Return True if a batch makes a point of `path`, as one that adds a part to a device with its first value."""
+    declarations = (SOURCES / path, ABOUT / path)
+    return any(change.path in declarations and change.value is not None for change in batch)
 
 
 def _is_plain(path: Path, points: Points) -> bool:

@@ -92,6 +92,17 @@ async def test_a_write_that_would_not_act_is_refused_unless_it_is_raw(path, valu
         assert await values(kv) == {path: value}
 
 
+@pytest.mark.parametrize(
+    "declaration", [source("home.lamp.brightness", kind="brightness"), Put("@.about.home.lamp.brightness", {"min": 0})]
+)
+async def test_a_new_part_may_come_in_one_batch_with_its_first_value(declaration):
+    async with house() as kv:
+        with pytest.raises(Refused, match="has no brightness"):
+            await kv.set("home.lamp.brightness", 40)
+        await kv.batch([declaration, Put("home.lamp.brightness", 40)])
+        assert await values(kv) == {"home.lamp.brightness": 40}
+
+
 async def test_an_addition_is_judged_as_its_total():
     async with house() as kv:
         await kv.increment("home.goal", 20)
