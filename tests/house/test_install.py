@@ -89,8 +89,9 @@ def test_a_unit_that_needs_a_replaced_one_is_named(kv_here: Kv, root: Path) -> N
     gateway.write_text("[Unit]\nRequires=network.target kvagent-mqtt.service\n")
     said = " ".join(kv_here("doctor").out.split())
     assert f"{gateway} names kvagent-mqtt.service, but a house is one service write kvhouse-house.service" in said
-    gateway.write_text("[Unit]\nRequires=network.target kvhouse-house.service\n# After=kvagent-mqtt.service\n")
-    assert gateway.name not in kv_here("doctor").out
+    for line in ("# After=kvagent-mqtt.service", "After=kvhouse-house.service kvagent-mqtt.service"):
+        gateway.write_text(f"[Unit]\n{line}\n")
+        assert gateway.name not in kv_here("doctor").out
 
 
 def test_the_steward_s_unit_of_release_1_0_0_replaces_itself(kv_here: Kv, root: Path, monkeypatch) -> None:

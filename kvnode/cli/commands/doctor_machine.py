@@ -73,6 +73,8 @@ def _stale_drop_ins() -> Iterator[HostFinding]:
                 way = f"add what you still need with {edit}, and delete that file"
                 yield HostFinding("warning", "programs", f"{file} no longer applies, since a house is one service", way)
             for file, gone in house.places.orphaned_dependencies():
+                if house.name in file.read_text(errors="replace"):
+                    continue  # it is written for both forms
                 way = f"write {house.name} there instead, and run {typed_systemctl(house.places, 'daemon-reload')}"
                 yield HostFinding("warning", "programs", f"{file} names {gone}, but a house is one service", way)
 
