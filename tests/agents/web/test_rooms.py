@@ -218,6 +218,7 @@ def test_new_devices_are_placed_and_rooms_are_ordered(tab, web):
 
 
 def test_words_tabs_and_the_clock(tab, web):
+    tab.page.reload()  # the tab Rules stays if a refresh has met the rules agent of an earlier test
     expect(tab.page.locator(".nav a")).to_have_text(["Home", "Inbox", "Set up", "Values", "Agents", "Nodes"])
     assert tab.page.evaluate("kvnode.kv.values.clock('2026-01-02T15:04:05Z')") == "15:04"
     web.write({"home.study.storm": False})
