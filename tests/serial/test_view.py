@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.client import Refused
+from kvnode.client import Put, Refused
 from kvnode.core.path import ROOT
+from kvnode.model.sources import LEVEL, Source
 from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.config.view import expand_view
@@ -67,11 +68,32 @@ async def test_a_wider_view_fills_up_and_cannot_be_narrowed_again(tmp_path: Path
 
 
 @pytest.mark.parametrize("view", [ATTIC, ()])
-async def test_a_store_of_schema_6_remembers_its_view(tmp_path: Path, view: tuple[str, ...]) -> None:
+async def test_a_store_of_schema_6_remembers_its_view(tmp_path: Path, view: tuple[str, ...], monkeypatch) -> None:
+    monkeypatch.setattr("kvnode.node.config.view._OF_DEVICES", ())  # as when the store was written
     shutil.copy(Path(__file__).with_name("attic-view.sqlite"), tmp_path / "kv.sqlite")
     async with opened(NodeConfig("s", str(tmp_path), view=view)) as (_, replica):
         assert replica.tree.at(("home", "attic", "fan"))
         assert replica.state.doubted == (view != ATTIC)
+
+
+async def test_an_older_view_gains_the_declarations_and_keeps_its_values(tmp_path: Path) -> None:
+    (tmp_path / "s").mkdir()
+    shutil.copy(Path(__file__).with_name("attic-view.sqlite"), tmp_path / "s/kv.sqlite")
+    async with node(tmp_path, "a") as (a, at_a):
+        await a.set("@.about.home.attic.fan", {"name": "Fan"})
+        async with node(tmp_path, "s", at_a, view=ATTIC) as (small, _):
+            await until_value(small, "@.about.home.attic.fan", {"name": "Fan"})
+            assert await value_at(small, "home.attic.fan") is not None
+
+
+async def test_a_view_without_agents_commands_a_device_and_spares_its_reading(tmp_path: Path) -> None:
+    source = Source("gpio/attic", ROOT / "agent", set=ROOT / ("home", "attic", "fan", "set"), accepts=LEVEL).value()
+    async with node(tmp_path, "a") as (a, at_a), node(tmp_path, "s", at_a, view=ATTIC) as (small, _):
+        await a.batch([Put("@.sources.home.attic.fan", source), Put("home.attic.fan", False, raw=True)])
+        await until_value(small, "home.attic.fan", False)
+        await small.command("home.attic.fan", True)
+        await until_value(a, "home.attic.fan.set", True)
+        assert await value_at(a, "home.attic.fan") is False
 
 
 async def test_the_doctor_notices_a_view_without_a_full_peer(tmp_path: Path) -> None:

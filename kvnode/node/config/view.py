@@ -15,7 +15,9 @@ from kvnode.data.errors import ErrorBook
 from kvnode.data.system.kind_files import view_declarations
 
 _PER_AGENT: Final = ("@.status.agent", "@.errors", "@.acknowledged", "@.claims", "@.commands", "@.ask", "@.newcomers")
-_PER_VALUE: Final = ("@.sources", "@.about", "@.holds", "@.commands.+.+", "@.inbox", "@.messages")
+_OF_DEVICES: Final = ("@.sources", "@.about", "@.commands.+.+")
+"""Without these, a command for a device would pass for a plain value, and replace the device's reading."""
+_PER_VALUE: Final = (*_OF_DEVICES, "@.holds", "@.inbox", "@.messages")
 _ANY_AGENT: Final = ("@.buses.#", "@.trial.#", "@.types.#", "@.house", "@.locale")
 _MESSAGES: Final = ("home.notify.#", "agent.notify.#", "@.inbox.home.notify.#", "@.messages.home.notify.#")
 _BROKER: Final = (
@@ -54,12 +56,12 @@ def _for_agents(own: Sequence[Pattern]) -> Iterator[str]:
     has_programs = bool(agents) or any(text.startswith("@.house.") for text in texts)
     if has_programs or any(pattern.matches(("home", "notify")) for pattern in own):
         yield from _MESSAGES
-    if not has_programs:
-        return
-    yield from _ANY_AGENT
+    if has_programs:
+        yield from _ANY_AGENT
+    places = _PER_VALUE if has_programs else _OF_DEVICES
     for text in texts:
         if not text.startswith(("agent.", "@.")):
-            yield from (f"{place}.{text}" for place in _PER_VALUE)
+            yield from (f"{place}.{text}" for place in places)
     for agent in agents:
         yield from (f"{place}.{agent}" for place in _PER_AGENT)
         yield from _declared_for(agent, own) or ()
