@@ -35,7 +35,7 @@ async def outdated_rights(
 
 def _first_missing(wanted: Rules, rights: Rights) -> Rule | None:
     signed = {(rule.pattern.text, rule.mode) for rule in rights.rules}
-    for rule in rights_from(wanted).rules:
+    for rule in sorted(rights_from(wanted).rules, key=lambda rule: rule.mode != WRITE):  # a write says more
         prefix = rule.pattern.prefix
         sample = prefix if rule.pattern.is_exact else prefix / "any"
         is_covered = (rule.pattern.text, rule.mode) in signed or rights.may(sample, rule.mode)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from importlib import import_module
 from typing import Any, Final
 
 from kvnode.cli.connecting.session import CommandSession
@@ -15,7 +14,6 @@ from kvnode.cli.errors import complain
 from kvnode.client import Refused
 from kvnode.core.path import Path, PathError
 from kvnode.data.subtrees import ABOUT
-from kvnode.data.system.entry_points import COMMANDS, installed
 
 READ_S: Final = 60.0
 _AGENTS: Final = Path(("agent",))
@@ -26,9 +24,10 @@ async def warn_of_edit(link: CommandSession, written: Mapping[Path, Any], delete
     lines = []
     with link.limit(READ_S), suppress(Refused):
         if await link.client.children(_AGENTS, limit=1):
-            for entry in installed(COMMANDS):
-                if entry.name == "uses":
-                    lines += await import_module(entry.module).affected_entries(link.client, written, deleted)
+            from kvnode.cli.checks.entry_checks import uses_plugins
+
+            for plugin in uses_plugins():
+                lines += await plugin.affected_entries(link.client, written, deleted)
     for line in lines:
         complain(f"warning: {line}")
     return bool(lines)

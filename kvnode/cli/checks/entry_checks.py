@@ -96,15 +96,16 @@ async def review_agents(link: CommandSession, roots: Collection[Path]) -> list[s
 
 async def configuration_warnings(client: Client, top: Path) -> list[str]:
     """Return the warnings of ``kv plan`` for the entries around `top`, from the plug-in behind ``kv uses``."""
-    return [line for plugin in _uses_plugins() for line in await plugin.configuration_warnings(client, top)]
+    return [line for plugin in uses_plugins() for line in await plugin.configuration_warnings(client, top)]
 
 
 async def planned_findings(client: Client) -> list[tuple[str, str, str, str]]:
     """Return the findings of ``kv doctor`` that need the plans of the agents, from the same plug-in."""
-    return [finding for plugin in _uses_plugins() for finding in await plugin.planned_findings(client)]
+    return [finding for plugin in uses_plugins() for finding in await plugin.planned_findings(client)]
 
 
-def _uses_plugins() -> list[ModuleType]:
+def uses_plugins() -> list[ModuleType]:
+    """Return the module behind ``kv uses``, if it is installed. It can plan the agents."""
     return [import_module(entry.module) for entry in installed(COMMANDS) if entry.name == "uses"]
 
 
