@@ -87,7 +87,7 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "store_doubt": (
         "store",
         "error",
-        "check the disk; kv status shows when peers have restored the lost data",
+        "unless its view has grown, check the disk; kv status shows when peers have supplied the rest",
     ),
     "store_damaged": (
         "store",
