@@ -1,7 +1,7 @@
 """Expands the `view` setting into all the patterns that a node holds.
 
-The setting names values and agents. The tables here add the entries that every agent uses. Each kind of agent
-declares its own further ones; see :mod:`kvnode.data.system.kind_files`.
+The setting names values and agents. The tables here add the entries that describe those values, and those that every
+agent uses. Each kind of agent declares its own further ones; see :mod:`kvnode.data.system.kind_files`.
 """
 
 from __future__ import annotations
@@ -44,13 +44,13 @@ def expand_view(name: str, texts: Sequence[str], stored: Iterable[str] = ()) -> 
     own = [Pattern.below(pattern.prefix) if pattern.is_exact else pattern for pattern in given]
     view = [pattern.text for pattern in own]
     view += [*SYSTEM_PATTERNS, Pattern.below(ErrorBook(Path(("node", name))).top).text]
-    view += _for_agents(own)
+    view += _for_values_and_agents(own)
     view += _for_broker(view)
     view += _kept_for_agents(list(stored), own)
     return tuple(Pattern(text) for text in dict.fromkeys(view))
 
 
-def _for_agents(own: Sequence[Pattern]) -> Iterator[str]:
+def _for_values_and_agents(own: Sequence[Pattern]) -> Iterator[str]:
     texts = [pattern.text for pattern in own]
     agents = _agents_in(texts)
     has_programs = bool(agents) or any(text.startswith("@.house.") for text in texts)
