@@ -174,7 +174,7 @@ class Connections:
     async def _keep_open(self, connection: Connection, managed: _Managed) -> tuple[bool, Exception]:
         """Keep the connection open until it fails. Return whether it had been working, and the failure."""
         worked = False
-        session: OpenConnection | None = None
+        error: Exception | None = None
         try:
             async with self._open(connection) as shared:
                 session = managed.session = OpenConnection(shared)
@@ -193,10 +193,9 @@ class Connections:
                     session.is_over = True
                     for scope in session.scopes:
                         scope.cancel()
-        except Exception as error:
-            return worked, first_error(error)
-        assert session is not None
-        return worked, session.error or Failed("ended", "the connection ended by itself")
+        except* Exception as errors:
+            error = first_error(errors)
+        return worked, error or session.error or Failed("ended", "the connection ended by itself")
 
 
 class OpenConnection:

@@ -178,14 +178,15 @@ async def _try(
         watcher.stayed_up(path, owner)
 
     watcher.started(path, owner)
+    error: Exception = ENDED
     try:
         async with anyio.create_task_group() as tasks:
             attempt = Run(tasks, count_as_working, first, is_wanted)
             await run(attempt)
             tasks.cancel_scope.cancel()
-    except Exception as error:
-        return worked, first_error(error)
-    return worked, ENDED
+    except* Exception as errors:  # under Trio, a group may also hold cancellations
+        error = first_error(errors)
+    return worked, error
 
 
 def first_error(error: Exception) -> Exception:

@@ -288,3 +288,39 @@ async def test_the_error_of_a_replaced_connection_lasts_until_the_new_one_works(
         assert kv.at("@.errors.lamps.t")["resolved"] is None
         await anyio.sleep(3)
         assert kv.at("@.errors.lamps.t")["resolved"] is not None
+
+
+@asynccontextmanager
+async def failing_to_close() -> AsyncIterator[None]:
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(anyio.sleep_forever)
+        try:
+            yield
+        finally:
+            raise Failed("no_answer", "the device does not answer")
+
+
+class LampsThatFailToStop(Lamps):
+    async def run(self, path: Any, spec: tuple[str, Output], link: Link) -> None:
+        async with failing_to_close():
+            await super().run(path, spec, link)
+
+
+class GatewayThatFailsToClose(Lamps):
+    @asynccontextmanager
+    async def open(self, connection: Connection) -> AsyncIterator[str]:
+        async with failing_to_close(), super().open(connection) as host:
+            yield host
+
+
+@pytest.mark.parametrize("sort", [LampsThatFailToStop, GatewayThatFailsToClose])
+async def test_an_error_in_the_cleanup_of_a_stopped_part_does_not_end_the_agent(sort: type[Lamps]):
+    kv, kind = house(1), sort()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        await anyio.sleep(1)
+        kv.put("agent.lamps.t", {"host": "gw2"})
+        await anyio.sleep(3)
+        kv.put("set.l0", True)
+        await anyio.sleep(1)
+        assert kind.log[-1] == "gw2: l0 True"
+        assert [path for path in kv.entries if str(path).startswith("@.errors")] == []
