@@ -60,7 +60,7 @@ class Family:
         self.apple_home = self._stack.enter_context(closing(AppleHome(self.admin)))
         views = [*map(Tree, self.hosts), self.page, self.apple_home, Why(self.hosts[-1])]
         self._oracle = Oracle(self.truths, views, self.hosts)
-        self.check = self._oracle.check
+        self.check, self.check_passing = self._oracle.check, self._oracle.check_passing
         self.check()
         self.apply("rules.yaml", (FILES / "rules.yaml").read_text())
         until(self._are_rules_ready, "the rules")

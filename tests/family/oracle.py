@@ -43,8 +43,16 @@ class Oracle:
         """
         assert self._wanted.keys() >= (changes or {}).keys()
         self._wanted.update(changes or {})
+        self._wait(lambda: self._findings(cause))
+
+    def check_passing(self, cause: str) -> None:
+        """Wait for an error that names the cause, and then for a sound house. It may close before the views recover."""
+        self._wait(lambda: [finding for host in self.hosts for finding in _silences(host, cause)])
+        self.check()
+
+    def _wait(self, look: Callable[[], list[str]]) -> None:
         end = time.monotonic() + PATIENCE_S
-        while findings := self._findings(cause):
+        while findings := look():
             if time.monotonic() > end:
                 errors = [f"open on {host.name}: {message}" for host in self.hosts for message in open_errors(host)]
                 raise LawBroken("\n".join([*findings, *errors]))

@@ -9,7 +9,7 @@ from tests.family.family import Family
 
 def story(home: Family) -> None:
     home.signal_agent("rules", signal.SIGSTOP)
-    home.check(cause="made no progress")
+    home.check_passing("made no progress")
 
     home.zigbee["Hall motion"].report("msOccupancySensing", occupancy=1)
     home.check({"Hall motion": True, "Stairs lamp": True})
