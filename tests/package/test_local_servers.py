@@ -35,7 +35,7 @@ FORMS = {
 }
 AGENTS = {"separate": "kvagent-onewire-attic", "house": "kvhouse-attic"}
 LATE_SERVER = r"""
-printf '[Unit]\nAfter=kvhouse-attic.service kvagent-onewire-attic.service\n' |
+printf '[Unit]\nAfter={}.service\n' |
     install -D -m 644 /dev/stdin /etc/systemd/system/owserver.service.d/late.conf
 systemctl daemon-reload
 """
@@ -63,7 +63,7 @@ def test_owserver_outlasts_the_agent_and_is_kept_off_the_network(form, podman, n
         Path(adapter.path).chmod(0o666)
         host = new_host("attic", image_with(podman, tmp_path, "owserver", "sudo"), f"--volume={adapter.path}:/ttyBUS")
         host("sed -i 's,^.*server: FAKE.*,server: HA7E = /ttyBUS,' /etc/owfs.conf; systemctl restart owserver")
-        host(LATE_SERVER)
+        host(LATE_SERVER.format(AGENTS[form]))
         host(FORMS[form])
         for _ in range(2):
             eventually(host, "kv set home.heater true", timeout_s=40)
