@@ -174,3 +174,30 @@ print(_for_phones("https://[::]:1/", Options(parse_address("[::]:1"), ())))"""
         ip address add 192.0.2.7/24 dev lan; ip route add default via 192.0.2.1; "$@" """
     command = ["unshare", "--net", "--uts", "sh", "-ec", script, "sh", sys.executable, "-c", code]
     assert subprocess.check_output(command, text=True).split() == ["https://attic.local:1/", "https://192.0.2.7:1/"]
+
+
+def test_a_tap_stays_with_its_control_when_the_page_moves_under_the_finger(tab):
+    page = tab.open()
+    expect(button(page, "Attention")).to_contain_text("battery")
+    lamp = page.locator('[data-device="home.up.lamp"]').get_by_role("switch")
+    lamp.evaluate("lamp => lamp.onpointerdown = () => (lamp.closest('li').style.marginTop = '80px')")
+    with page.expect_request(lambda request: request.method != "GET") as sent:
+        lamp.tap()
+    assert "home.up.lamp.switch" in sent.value.url
+
+
+def test_a_control_that_moves_under_the_finger_takes_no_tap(tab):
+    page = tab.open()
+    expect(button(page, "Attention")).to_contain_text("battery")
+    title = page.get_by_role("heading", name=ROOM)
+    title.evaluate("""title => title.onpointerdown = ({clientX, clientY}) => {
+        const lamp = document.querySelector('[data-device="home.up.lamp"] [role=switch]');
+        const box = lamp.getBoundingClientRect();
+        const [right, down] = [clientX - box.x - box.width / 2, clientY - box.y - box.height / 2];
+        title.closest("section").style.translate = `${right}px ${down}px`;
+        lamp.onclick = () => (window.isLampTapped = true);
+    }""")
+    page.evaluate("() => addEventListener('click', () => (window.isTapOver = true), true)")
+    title.tap()
+    page.wait_for_function("() => window.isTapOver")
+    assert not page.evaluate("() => window.isLampTapped")

@@ -1,4 +1,4 @@
-// Touches that are not meant: on a slider while scrolling, and the second half of a double tap.
+// Touches that are not meant: on a slider while scrolling, the second half of a double tap, and on a page that moves.
 //
 // A browser moves a slider as soon as a finger touches it, and reports a change even if the finger then scrolls the
 // page. This module takes such changes back before any page hears of them.
@@ -64,5 +64,38 @@ function dropStrayTap(event) {
   } else tapped = target.closest("button, a") ?? target;
 }
 
-/** The second half of a double tap must not save again, or hit what the first has brought under the finger. */
-export const guardDoubleTaps = () => document.addEventListener("click", dropStrayTap, true);
+const CONTROLS = "button, a, label, summary, input, select, textarea";
+/** What the finger has come down on, and where that was. @type {{element: Element, box: DOMRect} | null} */
+let pressed = null;
+
+/** @param {PointerEvent} event */
+function press(event) {
+  const target = /** @type {Element} */ (event.target);
+  const element = target.closest(CONTROLS) ?? target;
+  pressed = event.pointerType === "mouse" ? null : { element, box: element.getBoundingClientRect() };
+}
+
+/** A browser sends a tap to whatever is there when the finger lifts. @param {MouseEvent} event */
+function followPressed(event) {
+  const before = pressed;
+  pressed = null;
+  if (!before?.element.isConnected || !event.detail) return;
+  const { element, box } = before;
+  const { x, y } = element.getBoundingClientRect();
+  const target = /** @type {Element} */ (event.target);
+  if ((x === box.x && y === box.y) || (target.closest(CONTROLS) ?? target) === element) return;
+  event.preventDefault();
+  event.stopImmediatePropagation();
+  if (element instanceof HTMLElement && element.matches(CONTROLS)) element.click();
+}
+
+/**
+ * A tap goes to the control that it began on, even if new content has moved the page meanwhile. The second half of a
+ * double tap must not save again, or hit what the first has brought under the finger.
+ */
+export function guardTaps() {
+  document.addEventListener("pointerdown", press, { capture: true, passive: true });
+  document.addEventListener("pointercancel", () => (pressed = null), { capture: true, passive: true });
+  document.addEventListener("click", followPressed, true);
+  document.addEventListener("click", dropStrayTap, true);
+}
