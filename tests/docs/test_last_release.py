@@ -123,9 +123,10 @@ def test_the_client_has_the_names_parameters_and_fields_of_its_reference(release
 # -- its examples run ------------------------------------------------------------------------------------------
 
 
-def test_its_guide_to_the_client_prints_what_it_says(release: Path, tmp_path: Path, capsys) -> None:
+def test_its_guide_to_the_client_prints_what_it_says(release: Path, tmp_path: Path, capsys, monkeypatch) -> None:
     code = "\n".join(PYTHON_BLOCK.findall(text_of(release / "docs/how-to/python.md")))
     with served() as address:
+        monkeypatch.setenv("KV_NODE", address)
         (tmp_path / "example.py").write_text(code.replace("127.0.0.1:27590", address), encoding="utf-8")
         runpy.run_path(str(tmp_path / "example.py"))
     assert capsys.readouterr().out.splitlines() == re.findall(r"# prints: (.*)", code) != []
