@@ -14,7 +14,7 @@ from distribution.images import Image
 from tests.docs.unrun import commands_of
 from tests.failover.lan import until
 from tests.package.docker_downloads import Downloads, install_downloads, later_downloads, new_machine, switch
-from tests.package.docker_files import DEBIANS_PYTHON, LOCK
+from tests.package.docker_files import CACHE, DEBIANS_PYTHON, LOCK
 from tests.package.docker_machines import DEVICES, REGISTRY_HOST, USER_ID, Machine, Switch
 from tests.package.docker_user import User
 from tests.package.podman import eventually
@@ -120,6 +120,7 @@ def test_compose_and_a_house_in_one_container_are_upgraded(switch: Switch, dist:
     released = released_package(LAST_RELEASE, tmp_path / "released", "--registry", REGISTRY_HOST)
     upcoming = later_downloads(dist, upcoming_version(), tmp_path)
     switch.start(*KV, "agent", "simulate", "modbus", f"--host={DEVICES}", "--port=502")
+    CACHE.mkdir(parents=True, exist_ok=True)  # no builder has run before
     machine = new_machine("attic", switch)
     add_released_images(machine, tmp_path / "released")
     upgrade_compose(switch, User(machine, []), Downloads.in_folder(released.parent), upcoming)
