@@ -5,7 +5,7 @@ import { loadConflicts, openConflicts } from "./conflicts.js";
 import { ROOM_ORDER, firstView } from "./devices.js";
 import { closeQuestion, confirm, drawDialogs, drawToasts, say, showDialogs } from "./dialogs.js";
 import { hasRecentChanges, showRecentChanges } from "./edits.js";
-import { guardTaps, guardSliders } from "./gestures.js";
+import { guardSliders, guardTaps } from "./gestures.js";
 import { icon } from "./icons.js";
 import { kv } from "./kvnode.js";
 import { changed, counts, live, onFrame, poll } from "./live.js";

@@ -316,7 +316,7 @@ class GatewayThatFailsToClose(Lamps):
 @pytest.mark.parametrize("sort", [LampsThatFailToStop, GatewayThatFailsToClose])
 async def test_an_error_in_the_cleanup_of_a_stopped_part_does_not_end_the_agent(sort: type[Lamps]):
     kv, kind = house(1), sort()
-    async with running(kv, kind):  # type: ignore[arg-type]
+    async with running(kv, kind):
         await anyio.sleep(1)
         kv.put("agent.lamps.t", {"host": "gw2"})
         await anyio.sleep(3)
