@@ -412,6 +412,21 @@ def test_a_new_device_takes_over_the_paths_that_imported_rules_await():
     assert "home.lock.front_door" not in points
 
 
+@pytest.mark.parametrize("names", [("Lamp", "0x00158d0000000002"), ("0x00158d0000000002", "Lamp")])
+def test_the_parts_of_a_device_that_is_being_renamed_get_their_usual_names(names: tuple[str, str]) -> None:
+    def message(component: str, device: str, suffix: str) -> str:
+        own = f"{device.lower()}{suffix}"
+        ids = {"name": None, "object_id": own, "default_entity_id": f"{component}.{own}", "unique_id": component}
+        return json.dumps({**ids, "device": {"identifiers": ["zigbee2mqtt_2"], "name": device}})
+
+    messages = {
+        "homeassistant/light/2/light/config": message("light", names[0], ""),
+        "homeassistant/sensor/2/power/config": message("sensor", names[1], "_power"),
+    }
+    (device,), _ = devices_in(messages, "homeassistant")
+    assert [entity.name for entity in device.entities] == ["light", "power"]
+
+
 @pytest.mark.parametrize(("step", "payload"), [({}, "71.0"), ({"temp_step": 0.1}, "70.9")])
 def test_a_thermostat_in_fahrenheit_gets_its_own_steps(
     step: dict[str, float], payload: str, renderer: Renderer

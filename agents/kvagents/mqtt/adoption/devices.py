@@ -91,12 +91,16 @@ def refused_devices(messages: Mapping[str, str], prefix: str, problems: Mapping[
 
 
 def _named(device: AnnouncedDevice) -> Iterator[Entity]:
-    """Name the entities again. Often only the first has the name of its device, and ids tell equal names apart."""
+    """Name the entities again. Often only the first has the name of its device, and ids tell equal names apart.
+
+    A rename arrives one message at a time, so an entity's id is read with the device's name in the same message.
+    """
     counts = Counter(entity.name for entity in device.entities)
     for entity in device.entities:
         is_ambiguous = counts[entity.name] > 1 and "default_entity_id" in entity.settings
         settings = {**entity.settings, "name": None} if is_ambiguous else entity.settings
-        yield entity_of(entity.topic, entity.component, device.name, entity.key, settings)
+        device_name = str(map_in(settings, "device").get("name") or device.name)
+        yield entity_of(entity.topic, entity.component, device_name, entity.key, settings)
 
 
 def _action_of(device: AnnouncedDevice) -> Entity | None:
