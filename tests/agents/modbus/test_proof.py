@@ -55,9 +55,10 @@ def test_a_register_shows_at_the_other_node_and_a_command_comes_back(tmp_path: F
                 values = ((found["path"], found.get("value")) for found in seen if "path" in found)
                 assert next(value for path, value in values if path == "home.voltage") == 230.1
                 unit.holding[0] = 2315
-                assert next(value for path, value in values if path == "home.voltage") == 231.5
+                # The first reading is written again by each poll that comes before it is stored.
+                assert next(value for path, value in values if path == "home.voltage" and value != 230.1) == 231.5
                 cellar.kv("set", "home.limit", "16")
-                assert next(value for path, value in values if path == "home.limit.is") == 16
+                assert next(value for path, value in values if path == "home.limit.is" and value != 0) == 16
                 assert unit.holding[1] == 16
             finally:
                 watching.kill()
