@@ -23,8 +23,6 @@ SHORTED: Final = 255
 """Set the pin of a bus to one of these three for a fault."""
 ENUMERATION_S: Final = 0.3
 """How long a port on the chip's own USB stays away after a reset."""
-START_S: Final = 10
-"""The longest wait for a board's process, in case it cannot be started."""
 _STAND_INS: Final = ("machine", "retained", "repl", "ticks", "stuck_bus", "climate")
 BOOT_NOISE: Final = b"\x00\xff\xfc\x8e\r\nrst:0x1 (POWERON_RESET),boot:0x13 (SPI_FAST_FLASH_BOOT)\r\nload:\xf8\x9c"
 """The output of a board's ROM, before the firmware runs. Some of it is garbled, and looks like the start of a frame."""
@@ -84,11 +82,18 @@ class SimulatedBoard:
         self._write({"retained": bytes(2)})
         self._add_port()
         self._off.clear()
-        has_started = threading.Event()
-        self._thread = threading.Thread(target=self._run, args=[has_started], daemon=True)
+        has_tried = threading.Event()
+
+        def run() -> None:
+            try:
+                self._run(has_tried)
+            finally:
+                has_tried.set()
+
+        self._thread = threading.Thread(target=run, daemon=True)
         self._thread.start()
         # While the board's process starts, it shares our open files, and would keep a closed port locked.
-        has_started.wait(START_S)
+        has_tried.wait()
 
     def unplug(self) -> None:
         """Cut the power, and make the port disappear."""
@@ -113,7 +118,7 @@ class SimulatedBoard:
             (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
             (self.folder / name).write_bytes(data)
 
-    def _run(self, has_started: threading.Event) -> None:
+    def _run(self, has_tried: threading.Event) -> None:
         cause, pipe = "power", subprocess.PIPE
         while not self._off.is_set():
             self.starts += 1
@@ -123,7 +128,7 @@ class SimulatedBoard:
             program += MAIN.decode() if installed else "import repl; repl.main()"
             command = [*self._command, "-c", program, cause]
             with subprocess.Popen(command, 0, cwd=self.folder, stdin=pipe, stdout=pipe) as process:
-                has_started.set()
+                has_tried.set()
                 assert process.stdin
                 assert process.stdout
                 self._carry(process.stdin.fileno(), process.stdout.fileno(), watchdog=installed)
