@@ -39,8 +39,13 @@ from kvnode.model.causes import UNKNOWN
 from kvnode.model.outcomes import ON_ITS_WAY, Outcome
 
 
-def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, is_cached: bool = False) -> None:
-    """Take a value that the device reports, or that a broker has cached. Changes up to `delta` are noise."""
+def reported(
+    device: DeviceState, part: PartState, value: Any, delta: float, *, is_cached: bool = False, delay_s: float = 0.0
+) -> None:
+    """Take a value that the device reports, or that a broker has cached. Changes up to `delta` are noise.
+
+    A report that was held up for `delay_s` may be older than the last write, and then neither answers nor overrules it.
+    """
     reports = part.reports
     profile = part.traits.profile
     if part.traits.rules.is_action:
@@ -49,21 +54,11 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         return
     before = reports.value
     is_first = part.presence.on_report()
+    is_after_write = device.now - delay_s >= reports.asked_at
     is_expected = profile.is_close(reports.expected, value)
     has_changed = reports.on_reading(value, delta, is_expected=is_expected)
-    for written in device.parts.values():
-        is_its_effect = has_changed and (is_expected or written is not part)
-        if written.writing is not None and is_its_effect:
-            manual.choose_by_command(device, written, written.writing)  # a rule may react to the reading
-    if is_expected:
-        _take_expected(device, part, before, has_changed=has_changed)
-    elif has_changed and (before is not None or reports.travel is not None):
-        is_held = device.manual_changes.is_held
-        origin = classification.classify(part, before, device.now, is_first=is_first, is_held=is_held)
-        attribution.note_origin(part, origin, before, now=device.now, wall=device.wall, is_first=is_first)
-        _react(device, part, origin)
-    elif before is None:
-        attribution.note_unexplained(part, value, device.wall)
+    if is_after_write:
+        _explain(device, part, before, is_first=is_first, is_expected=is_expected, has_changed=has_changed)
     if not is_cached:
         part.presence.end_blackout()
     for other in part.others:
@@ -71,11 +66,29 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
             other.reports.on_position(part.has)
     if part.presence.reads_until < math.inf:
         reconcile.end_first_reading(device, part)
-    for affected in device.parts.values():
-        if affected is part or (part is part.main and affected.reports.on_main_reading(affected.traits.profile)):
-            _confirm(device, affected)
+    if is_after_write:
+        _confirm_parts(device, part)
     if device.safety.ruling is not None and (is_first or has_changed):
         device.safety.correct(part, before)
+
+
+def _explain(
+    device: DeviceState, part: PartState, before: Any, *, is_first: bool, is_expected: bool, has_changed: bool
+) -> None:
+    """Find the cause of the value that a part has just reported, and react to it."""
+    for written in device.parts.values():
+        is_its_effect = has_changed and (is_expected or written is not part)
+        if written.writing is not None and is_its_effect:
+            manual.choose_by_command(device, written, written.writing)  # a rule may react to the reading
+    if is_expected:
+        _take_expected(device, part, before, has_changed=has_changed)
+    elif has_changed and (before is not None or part.reports.travel is not None):
+        is_held = device.manual_changes.is_held
+        origin = classification.classify(part, before, device.now, is_first=is_first, is_held=is_held)
+        attribution.note_origin(part, origin, before, now=device.now, wall=device.wall, is_first=is_first)
+        _react(device, part, origin)
+    elif before is None:
+        attribution.note_unexplained(part, part.reports.value, device.wall)
 
 
 def _take_expected(device: DeviceState, part: PartState, before: Any, *, has_changed: bool) -> None:
@@ -167,6 +180,13 @@ def _react_to_person(device: DeviceState, part: PartState) -> None:
     may_be_return = part.traits.rules.restore and not part.traits.tells_absence
     if not (may_be_return and reconcile.restore(device, was_away=False)):
         operated(device, part)
+
+
+def _confirm_parts(device: DeviceState, part: PartState) -> None:
+    """Confirm the part that has reported, and those that its report answers for."""
+    for affected in device.parts.values():
+        if affected is part or (part is part.main and affected.reports.on_main_reading(affected.traits.profile)):
+            _confirm(device, affected)
 
 
 def _confirm(device: DeviceState, part: PartState) -> None:

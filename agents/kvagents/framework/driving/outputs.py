@@ -45,7 +45,7 @@ AGAIN_S: Final = 1.0
 class DeviceListener(Protocol):
     """The running side of an output, to which the agent's other parts pass events."""
 
-    def reported(self, value: Any, delta: float = 0.0, *, is_cached: bool = False) -> bool:
+    def reported(self, value: Any, delta: float = 0.0, *, is_cached: bool = False, delay_s: float = 0.0) -> bool:
         """Handle a reading. Returns True if that has changed the record."""
 
     def restate(self) -> None:
@@ -375,14 +375,17 @@ class Outputs:
         self.inputs[input.path] = input
         self.readings.pop(input.path, None)
 
-    def reported(self, entry: Path, value: Any, delta: float = 0.0, *, is_cached: bool = False) -> bool:
+    def reported(
+        self, entry: Path, value: Any, delta: float = 0.0, *, is_cached: bool = False, delay_s: float = 0.0
+    ) -> bool:
         """Note a reading. Returns True if a record has been queued that must not be written later than the reading."""
         self.readings[entry] = value
         if is_cached:
             self.cached.add(entry)
         elif self.cached:
             self.cached.discard(entry)
-        return entry in self.drivers and self.drivers[entry].reported(value, delta, is_cached=is_cached)
+        driver = self.drivers.get(entry)
+        return driver is not None and driver.reported(value, delta, is_cached=is_cached, delay_s=delay_s)
 
     def reported_elsewhere(self, entry: Path, value: Any) -> None:
         """Note a reading that another instance has taken during a split."""

@@ -35,6 +35,8 @@ class Reports:
     """True if the expected value is one that the device has reported, rather than one that it was sent."""
     expected_since: float = -math.inf
     """The time of the write that the device has yet to answer."""
+    asked_at: float = -math.inf
+    """When the device was first sent the value of the last write. A write that the bus has refused does not count."""
     is_silent: bool = False
     """True if a write has gone unanswered since the last report, which may therefore be out of date."""
     travel: Travel | None = None
@@ -47,6 +49,8 @@ class Reports:
 
     def on_write(self, value: Any, travel: Travel | None, now: float) -> None:
         """Expect the device to report this value, after a motor's `travel`."""
+        if value != self.expected or self.is_adopted or self.asked_at == -math.inf:
+            self.asked_at = now
         self.expected = value
         self.is_adopted = False
         self.expected_since = now
@@ -69,6 +73,7 @@ class Reports:
     def on_refused(self) -> None:
         """Expect no effect of the last write."""
         self.expected_since = -math.inf
+        self.asked_at = -math.inf
         self.travel = None
 
     def on_ignored(self) -> None:

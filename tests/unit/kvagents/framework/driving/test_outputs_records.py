@@ -122,7 +122,7 @@ async def test_news_from_a_device_reaches_its_driver():
         outputs.away(ENTRY, reason)
         assert outputs.absent.get(ENTRY) == reason
     outputs.operated(ENTRY, True)
-    outputs.reported(ENTRY, 1, 0.5, is_cached=True)
+    outputs.reported(ENTRY, 1, 0.5, is_cached=True, delay_s=2)
     assert outputs.cached == {ENTRY}
     outputs.reported(ENTRY, 2)
     outputs.reported_elsewhere(ENTRY, 3)
@@ -131,8 +131,8 @@ async def test_news_from_a_device_reaches_its_driver():
         call.dispatch(DeviceMachine.away, "away"),
         call.dispatch(DeviceMachine.away, None),
         call.dispatch(DeviceMachine.operated, True),
-        call.reported(1, 0.5, is_cached=True),
-        call.reported(2, 0.0, is_cached=False),
+        call.reported(1, 0.5, is_cached=True, delay_s=2),
+        call.reported(2, 0.0, is_cached=False, delay_s=0),
         call.dispatch(DeviceMachine.reported_elsewhere, 3),
     ]
 

@@ -1,6 +1,7 @@
 """When a wish goes out: after a start, after an outage, at a door, and once its rule has ended."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -239,3 +240,23 @@ def test_a_device_at_its_fail_safe_value_is_not_given_its_wish_when_it_returns()
     bench.tell("on", DeviceMachine.away, None)
     bench.run(20)
     assert bench.written == [5, 1]
+
+
+@pytest.mark.parametrize(("delay_s", "by"), [(9, DEVICE), (11, None)])
+def test_a_late_report_overrules_a_wish_only_if_it_was_made_after_the_write(delay_s, by):
+    bench = relay()
+    bench.wish(on=True)
+    bench.run(9)
+    bench.tell("on", partial(DeviceMachine.reported, delay_s=delay_s), False, 0.0)
+    assert bench.decision().by == by
+
+
+@pytest.mark.parametrize(("delay_s", "is_done"), [(7, True), (9, False)])
+def test_a_late_report_answers_any_attempt_that_went_out_before_it(delay_s, is_done):
+    bench = relay()
+    bench.to_lose = 10
+    bench.wish(on=True)
+    bench.run(7)
+    assert len(bench.sent) > 1
+    bench.tell("on", partial(DeviceMachine.reported, delay_s=delay_s), True, 0.0)
+    assert (bench.outcome() == "done") == is_done
