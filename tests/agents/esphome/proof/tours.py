@@ -17,6 +17,7 @@ from pytest import approx  # noqa: PT013 - this is no test module
 from zeroconf import Zeroconf
 
 from kvnode.client import sync
+from kvnode.model.quality import STARTING
 from tests.agents.esphome.proof.boards import Board, OtherClient
 from tests.failover.lan import DEVICES, ROUTER, Host, Machine, make_switch, until
 from tests.failover.tour import say, standing_of
@@ -210,6 +211,9 @@ def takeover(folder: Path) -> None:
     until(lambda: all(is_ready(one.host) for one in (attic, cellar)), "a lead and a standby")
     points = [path.removeprefix("@.sources.") for path in attic.values("@.sources.home.porch")]
     steady = [path for path in points if "sensor" not in path and attic.kv.point(path).verdict.is_fresh]
+    # A board's stored state renews no value that has an age limit. That is unknown until the agent's start is over.
+    limited = [path for path in steady if attic.kv.point(path).point.source.stale_after_s is not None]
+    steady = [path for path in steady if path not in limited]
     assert len(steady) > 50
 
     began = time.monotonic()
@@ -220,6 +224,8 @@ def takeover(folder: Path) -> None:
     for path in steady:
         cellar.has(path, seconds=5)
     say(f"takeover: the changed state after {first_s:.1f} s, all {len(steady)} after {time.monotonic() - began:.1f} s")
+    for path in limited:
+        cellar.has(path, seconds=STARTING.total_seconds() + 5)
     assert cellar.kv.command("home.porch.relay", True).is_carried_out
     other.sees("Relay", state=True)
 
