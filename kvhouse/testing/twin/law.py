@@ -217,7 +217,7 @@ def _other_writes(
 def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
     """No message is additional or missing. Those that were due during a fault may come at its end, each text once.
 
-    An inbox in `may_come_twice` may get a second copy of a message that was due while there were two leads.
+    An inbox in `may_come_twice` may get a second copy of a message that was due or sent while there were two leads.
     """
 
     def stands_for(message: Move, due: Move) -> bool:
@@ -229,7 +229,10 @@ def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period], ex
     unmatched = sound.writes
     if hurt.path in exceptions.may_come_twice:
         splits = [period for period in periods if period.has_two_leads]
-        unmatched += [due for due in sound.writes if _fault_at(due.time, splits)]
+        for due in sound.writes:
+            sent_at = next((message.time for message in hurt.writes if stands_for(message, due)), due.time)
+            if _fault_at(due.time, splits) or _fault_at(sent_at, splits):
+                unmatched.append(due)
     for message in hurt.writes:
         if same := [due for due in unmatched if stands_for(message, due)]:
             unmatched.remove(same[0])
