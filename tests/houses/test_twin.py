@@ -119,14 +119,17 @@ def test_each_of_two_leads_may_send_a_message(has_two_leads: bool, due_at: int, 
     assert any(differences(inbox(1), inbox(copies), [period], Exceptions(may_come_twice=frozenset("x")))) == is_wrong
 
 
-@pytest.mark.parametrize(("first_at", "is_wrong"), [(99, True), (105, False)])
-def test_a_message_that_slips_into_a_split_may_come_from_each_lead(first_at: int, is_wrong: bool) -> None:
+@pytest.mark.parametrize(
+    ("sent_at", "is_wrong"),
+    [((), True), ((105,), False), ((105, 130), False), ((105, 120, 130), True), ((99, 130), True)],
+)
+def test_a_message_that_slips_into_a_split_may_come_from_each_lead(sent_at: tuple[int, ...], is_wrong: bool) -> None:
     def inbox(*times):
         return Journal({"x": Channel("x", "inbox", "phone", 0, {}, [Move(time, "leak", "agent") for time in times])})
 
     period = Period(100, 130, 400, has_two_leads=True)
     exceptions = Exceptions(may_come_twice=frozenset("x"))
-    assert any(differences(inbox(99), inbox(first_at, 130), [period], exceptions)) == is_wrong
+    assert any(differences(inbox(99), inbox(*sent_at), [period], exceptions)) == is_wrong
 
 
 @pytest.mark.parametrize(("off_at", "is_detour"), [(133, False), (137, True)])

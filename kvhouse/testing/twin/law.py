@@ -226,16 +226,17 @@ def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period], ex
         is_in_time = due.time - SLACK_S <= message.time <= latest + SLACK_S
         return is_in_time and str(message.value).startswith(due.value)  # a late one ends with its time
 
+    may_come_twice = hurt.path in exceptions.may_come_twice
+    splits = [period for period in periods if period.has_two_leads and may_come_twice]
     unmatched = sound.writes
-    if hurt.path in exceptions.may_come_twice:
-        splits = [period for period in periods if period.has_two_leads]
-        for due in sound.writes:
-            sent_at = next((message.time for message in hurt.writes if stands_for(message, due)), due.time)
-            if _fault_at(due.time, splits) or _fault_at(sent_at, splits):
-                unmatched.append(due)
+    repeatable = []
     for message in hurt.writes:
         if same := [due for due in unmatched if stands_for(message, due)]:
             unmatched.remove(same[0])
+            if _fault_at(same[0].time, splits) or _fault_at(message.time, splits):
+                repeatable.append(same[0])
+        elif same := [due for due in repeatable if stands_for(message, due)]:
+            repeatable.remove(same[0])
         elif not _is_blind_repeat(message, sound, periods):
             yield f"{hurt.path} got {_described([message])}, and its twin did not"
     for due in unmatched:
