@@ -17,8 +17,6 @@ pip_install = { $(PIP) --editable '.[$(1)]' || echo failed; } | while read -r wo
 	Collecting) echo "  fetching $$what";; Installing) [ $$what != collected ] || echo "  installing them";; failed) exit 1;; esac; done
 COMPILE = $(BIN)/uv pip compile pyproject.toml - --python-version 3.11 --quiet --no-annotate --custom-compile-command 'make lock' $(ARGS)
 COMMA := ,
-# Tests run the last release. If that is 1.0.0, it does not work with today's versions of these libraries.
-FORMER := $(if $(wildcard tests/fixtures/releases/2.0.0),,pymodbus==3.16.3)
 # Large parts of the libraries that the tests do not import, or that are native code already.
 NOT_IMPORTED := /site-packages/(.*/(tests|_tests|SelfTest)|mypyc?|libcst|textual|pygments/lexers|playwright/async_api)/
 EMPTY := $(VENV)/.empty
@@ -66,8 +64,6 @@ $(RUN): pyproject.toml $(LOCK) | $(EMPTY)
 $(DEV): pyproject.toml $(LOCK) | $(EMPTY)
 	@echo "make: installing the development tools; this takes a minute"
 	@$(LOCKED) $(BIN)/python .ci/install.py --editable '.[all,dev]' || { echo "make: using pip instead"; $(call pip_install,all$(COMMA)dev); }
-	@rm -rf build/former && mkdir -p build/former
-	@$(if $(FORMER),$(BIN)/python -m pip install --disable-pip-version-check --quiet --no-deps --target build/former $(FORMER))
 	@echo "make: compiling the libraries and the tests"
 	@$(BIN)/pytest -n0 --collect-only >/dev/null 2>&1 & \
 	$(BIN)/python -W ignore -m compileall -qq -x '$(NOT_IMPORTED)' kvnode kvhouse agents $(VENV)/lib; wait

@@ -46,7 +46,6 @@ def unpacked(version: str, folder: Path) -> Path:
     place = folder / f"kvnode-{version}"
     with zipfile.ZipFile(built_wheel(COMMITS[version])) as archive:
         archive.extractall(place)
-    shutil.copytree(ROOT / "build/former", place, dirs_exist_ok=True)  # the libraries of its time, from `make dev`
     return place
 
 
