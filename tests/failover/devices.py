@@ -116,9 +116,17 @@ class Knxd:
         subprocess.run(command, check=True, capture_output=True)
 
     def drain(self) -> None:
-        """Wait until all earlier presses have acted, by sending a number along the same way."""
+        """Wait until all earlier presses have acted, by sending numbers along the same way.
+
+        A number can overtake presses that wait their turn, so the last one must arrive with none beside it.
+        """
+        until(self._number_arrives_alone, "the last press", 2 * PATIENCE_S)
+
+    def _number_arrives_alone(self) -> bool:
+        before = self.writes["1/0/1"], self.writes["1/0/2"]
         self.turn_dial()
         until(lambda: self.shows("1/0/3", self._dial), "the display", PATIENCE_S)
+        return (self.writes["1/0/1"], self.writes["1/0/2"]) == before
 
     def works(self, seconds: float = ANSWER_S) -> bool:
         before = self.writes["1/0/1"]
