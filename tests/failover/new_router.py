@@ -136,8 +136,12 @@ def among_bridges(folder: Path) -> None:
     house.found()
     house.move(NEW_NETWORK, 31, 32)
     house.expect_reunion("the move of all hosts")
-    record = json.loads(house.attic.kv("get", "@.nodes.attic", "--format", "json"))
-    assert record["addresses"][0].startswith(f"{NEW_NETWORK}.31:"), record
+
+    def first_address() -> str:
+        return json.loads(house.attic.kv("get", "@.nodes.attic", "--format", "json"))["addresses"][0]
+
+    until(lambda: not first_address().startswith(f"{OLD_NETWORK}."), "the announcement after the link", 10)
+    assert first_address().startswith(f"{NEW_NETWORK}.31:"), first_address()
 
 
 def after_an_upgrade(folder: Path, release: str) -> None:
