@@ -363,6 +363,7 @@ def test_the_release_before_takes_part_in_a_secured_cluster_until_it_is_locked(
             trust.sign(ADMIN_KEY, SETTING, "plain", {"allowed": False}, 10)
             await kv.trust.put(trust)
 
+        wait_for(lambda: "@.nodes.b" in dump_of(node), "the second member")  # a node without one locks itself at once
         anyio.run(over_socket, tmp_path / "a.sock", secure)
         wait_for(lambda: status(before)["peers"][0]["state"] == "linked", "the link")
         put(before, "room.temp", 0, ack="peer:1")  # or the next write could be concurrent
