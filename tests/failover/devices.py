@@ -187,7 +187,7 @@ class Zigbee:
         self._window.report("genPowerCfg", batteryPercentageRemaining=2 * self._charge)
 
     def drain(self) -> None:
-        """Wait until all earlier moves of the window have rung: the chime that ends a check may be an earlier one's."""
+        """Wait until all earlier moves of the window have reached the KNX agent. :meth:`Knxd.drain` awaits the rest."""
         self.report_charge()
         until(lambda: self._bus.shows("1/0/4", self._charge), "the gauge", PATIENCE_S)
 
