@@ -11,7 +11,7 @@ from typing import Final
 
 from tests.agents.hass.proof import install
 
-RELEASE: Final = install.RELEASES["2026.11"]
+RELEASE: Final = install.RELEASES["2027.1"]
 PYTHON: Final = RELEASE.root / "bin/python"
 ROOT: Final = Path(__file__).parents[2]
 EXTRAS: Final = "knx,modbus,mqtt,rules,series,web"

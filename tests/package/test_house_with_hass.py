@@ -16,7 +16,7 @@ from tests.package.podman import BASE, PROOF, Podman, eventually
 
 pytestmark = PROOF
 
-RELEASE = RELEASES["2026.11"]
+RELEASE = RELEASES["2027.1"]
 
 
 @contextmanager

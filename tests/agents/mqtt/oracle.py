@@ -34,7 +34,7 @@ from tests.agents.hass.proof.server import HomeAssistant
 from tests.agents.mqtt.announcements import ENTITIES, announcement, text_of
 from tests.agents.mqtt.other_broker import OtherBroker
 
-RELEASE = RELEASES["2026.11"]
+RELEASE = RELEASES["2027.1"]
 ATTRIBUTES = {
     "brightness": "brightness", "colour_temp": "color_temp_kelvin", "colour": "rgb_color",
     "tilt": "current_tilt_position",

@@ -16,7 +16,7 @@ from tests.family.things.rows import ROWS, Row
 from tests.family.things.world import THERMOSTAT, World, value_in
 from tests.family.views import ABSENT
 
-RELEASE = RELEASES["2026.11"]
+RELEASE = RELEASES["2027.1"]
 _STATES = {"on": True, "off": False, "locked": True, "unlocked": False, "open": 100, "closed": 0}
 _TARGETS = {"setpoint": "temperature", "setpoint_low": "target_temp_low", "setpoint_high": "target_temp_high"}
 _MODES = (f"{THERMOSTAT}.climate.mode", "home.bath_radiator.climate.mode")

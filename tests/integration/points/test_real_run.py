@@ -39,7 +39,7 @@ class House:
     """The attic has the users, and the KNX and MQTT agents. The cellar has the other agents, and runs ``kv``."""
 
     def __init__(self, stack: ExitStack, folder: Path) -> None:
-        release = RELEASES["2026.11"]
+        release = RELEASES["2027.1"]
         install(release)
         guest.download(folder / "guest")
         stack.enter_context(only_loopback())

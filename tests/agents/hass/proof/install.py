@@ -45,7 +45,7 @@ class Release:
 
 RELEASES = {
     "2025.4": Release("2025.4.4", "3.13"),  # the last one tried that speaks MQTT 3.1.1 by itself
-    "2026.11": Release("2026.11.0", "3.14"),
+    "2027.1": Release("2027.1.1", "3.14"),
 }
 
 

@@ -30,7 +30,7 @@ DRAWN_MS = 10_000
 
 def main() -> None:
     """Make them all."""
-    release = RELEASES["2026.11"]
+    release = RELEASES["2027.1"]
     install(release)
     name_hosts(release)
     TARGET.mkdir(exist_ok=True)
@@ -66,6 +66,7 @@ def add_integration(page: Page) -> None:
     """The dialog with its fields filled in."""
     page.goto(f"{HomeAssistant.url}/config/integrations/dashboard/add?domain=mqtt")
     page.get_by_role("button", name="OK").click(timeout=60_000)
+    page.get_by_text("Over the network").click()
     for field, text in {"Broker": NAME, "Username": "homeassistant", "Password": "not-a-real-one"}.items():
         page.get_by_role("textbox", name=field).fill(text)
     page.wait_for_timeout(1_000)

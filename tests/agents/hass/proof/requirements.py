@@ -15,7 +15,7 @@ WANTED = {"mqtt", "api", "config", "history", "lovelace", "onboarding", "websock
 """Beside the defaults. Integrations of the Supervisor are imported by mqtt though they are not used."""
 LEFT_OUT = ("pymicro-vad", "pyspeex-noise")
 """For voice assistants. They are slow to compile."""
-AT_MOST = ("knx", "xknx")
+AT_MOST = ("knx", "xknx", "home-assistant-frontend")
 """An index may lack the newest releases of these, and the ones before them do for the proofs."""
 
 

@@ -125,8 +125,7 @@ class HomeAssistant:
 
     def add_mqtt(self, host: str, port: int, **login: str) -> None:
         """Add the MQTT integration: the four fields that it asks for."""
-        flow = self.post("/api/config/config_entries/flow", {"handler": "mqtt", "show_advanced_options": False})
-        assert flow["type"] == "form", flow
+        flow = self._broker_form(show_advanced_options=False)
         answers = {**_untouched(flow["data_schema"]), "broker": host, "port": port, **login}
         done = self.post(f"/api/config/config_entries/flow/{flow['flow_id']}", answers)
         assert done["type"] == "create_entry", done
@@ -134,10 +133,18 @@ class HomeAssistant:
     def reconfigure_mqtt(self, host: str, port: int, **login: str) -> None:
         """Give the MQTT integration another broker, as its menu item Reconfigure does."""
         (entry,) = self.get("/api/config/config_entries/entry?domain=mqtt")
-        flow = self.post("/api/config/config_entries/flow", {"handler": "mqtt", "entry_id": entry["entry_id"]})
+        flow = self._broker_form(entry_id=entry["entry_id"])
         answers = {**_untouched(flow["data_schema"]), "broker": host, "port": port, **login}
         done = self.post(f"/api/config/config_entries/flow/{flow['flow_id']}", answers)
         assert done.get("reason") == "reconfigure_successful", done
+
+    def _broker_form(self, **options: Any) -> Any:
+        """Open the dialog that asks for the broker. Newer releases first ask whether it is on the network."""
+        flow = self.post("/api/config/config_entries/flow", {"handler": "mqtt", **options})
+        if flow["type"] == "menu":
+            flow = self.post(f"/api/config/config_entries/flow/{flow['flow_id']}", {"next_step_id": "broker"})
+        assert flow["type"] == "form", flow
+        return flow
 
     # -- ask -------------------------------------------------------------------------------------------------
 

@@ -101,7 +101,7 @@ def shown(hass: HomeAssistant, entity: str, what: str) -> Any:
 
 
 def test_each_of_twenty_automations_acts_at_its_device(real_house: RealHouse, tmp_path: FilePath) -> None:
-    house, release = real_house, RELEASES["2026.11"]
+    house, release = real_house, RELEASES["2027.1"]
     install(release)
     with ExitStack() as stack:
         stack.enter_context(only_loopback())

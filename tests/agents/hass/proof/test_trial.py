@@ -99,7 +99,7 @@ class TwoControllers:
         zigbee = stack.enter_context(Zigbee2Mqtt(folder / "zigbee", MOSQUITTO_PORT))
         self.plug, self.desk = zigbee.join(PLUG, "plug"), zigbee.join(LAMP, "desk")
         self.contact = zigbee.join(CONTACT, "float")
-        self.hass = HomeAssistant(RELEASES["2026.11"], folder / "hass")
+        self.hass = HomeAssistant(RELEASES["2027.1"], folder / "hass")
         token = self._set_up_home_assistant()
         stack.enter_context(self.hass.running())
         self._move_in(token)
@@ -262,7 +262,7 @@ def act_once_after_the_hand_over(both: TwoControllers) -> None:
 
 def test_a_trial_switches_nothing_finds_the_differences_and_hands_over(real_house: RealHouse, tmp_path: Path) -> None:
     house = real_house
-    install(RELEASES["2026.11"])
+    install(RELEASES["2027.1"])
     with ExitStack() as stack:
         stack.enter_context(only_loopback())
         both = TwoControllers(stack, house, tmp_path)

@@ -37,7 +37,7 @@ def states(hass: HomeAssistant) -> list[str]:
 
 
 def test_automations_are_turned_off_and_stay_off(real_house: RealHouse, tmp_path: Path) -> None:
-    house, release = real_house, RELEASES["2026.11"]
+    house, release = real_house, RELEASES["2027.1"]
     install(release)
     hass = HomeAssistant(release, tmp_path, f"demo:\nautomation: {json.dumps(AUTOMATIONS)}\n")
     with only_loopback():

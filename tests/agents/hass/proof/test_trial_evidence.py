@@ -150,7 +150,7 @@ def play_round(hass: HomeAssistant, house: RealHouse, pause_s: float) -> None:
 def test_the_report_singles_out_the_wrong_rules(
     real_house: RealHouse, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    house, release = real_house, RELEASES["2026.11"]
+    house, release = real_house, RELEASES["2027.1"]
     install(release)
     with ExitStack() as stack:
         stack.enter_context(only_loopback())

@@ -58,7 +58,7 @@ SECTIONS = {
 
 
 def test_the_import_is_true_and_each_helper_has_one_value(real_house: RealHouse, tmp_path: Path) -> None:
-    house, release = real_house, RELEASES["2026.11"]
+    house, release = real_house, RELEASES["2027.1"]
     install(release)
     hass = HomeAssistant(release, tmp_path, "".join(f"{key}: {json.dumps(value)}\n" for key, value in SECTIONS.items()))
     with only_loopback():
