@@ -37,7 +37,7 @@ from kvagents.hass.adopted.states import States, following
 from kvagents.hass.config import SCHEMA, Spec, read_plan
 from kvagents.hass.removed import Sent
 from kvagents.hass.view import View, entries_of
-from kvnode.client import Change, EventItem, KvError, Refused, Unavailable, Uptodate
+from kvnode.client import Change, EventItem, Gap, KvError, Refused, Unavailable, Uptodate
 from kvnode.core.path import Path, Pattern
 
 log = logging.getLogger(__name__)
@@ -179,38 +179,66 @@ class _Run:
         self._changed = anyio.Event()
         """Set on any change to the view, including agent statuses."""
         self._messages_changed = anyio.Event()
-        self._started = anyio.Event()
+        """Set when :meth:`_keep_messages` may have something to do."""
+        self._is_loading = True
+        """True until the stream has delivered its snapshot, at the start and after a gap."""
+        self._are_removals_due = False
+        """True from Home Assistant's birth message until the removals are repeated."""
 
     async def run(self) -> None:
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._follow)
-            await self._complete.wait()
-            self._link.up()
-            tasks.start_soon(self._keep_availability)
-            tasks.start_soon(self._repeat_removals)
-            await self._keep_messages()
+        unsubscribe = self._link.on_hosts(self._wake)
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._follow)
+                await self._complete.wait()
+                self._link.up()
+                tasks.start_soon(self._keep_availability)
+                await self._keep_messages()
+        finally:
+            unsubscribe()
 
     async def _follow(self) -> None:
         patterns = {Pattern.below(path) for path in self._view.patterns} | self._status_paths
         kv: Any = self._link.kv
         async with kv.follow(patterns, wait_s=RESUME_S) as items:
-            async for item in items:
-                if isinstance(item, Change):
-                    if self._view.take(item.path, item.value):
-                        self._messages_changed.set()
-                        self._messages_changed = anyio.Event()
-                    self._changed.set()
-                    self._changed = anyio.Event()
-                if isinstance(item, (Change, EventItem)) and item.path in self._status_paths:
-                    self._hear_status(item.value)
-                elif isinstance(item, Uptodate):
-                    self._complete.set()
+            async for first in items:
+                for item in (first, *items.arrived()):  # no step may see half of a batch, such as a rename
+                    self._on_item(item)
         raise Unavailable("unavailable", "the stream ended")
+
+    def _on_item(self, item: object) -> None:
+        if isinstance(item, Change):
+            if self._view.take(item.path, item.value):
+                self._wake()
+            self._changed.set()
+            self._changed = anyio.Event()
+        if isinstance(item, (Change, EventItem)) and item.path in self._status_paths:
+            self._hear_status(item.value)
+        elif isinstance(item, Gap):
+            self._is_loading = True
+        elif isinstance(item, Uptodate):
+            self._is_loading = False
+            self._complete.set()
+            self._wake()
 
     def _hear_status(self, value: Any) -> None:
         payload = value.get("payload") if isinstance(value, dict) else value
         if payload == "online" and self._complete.is_set():
-            self._started.set()
+            self._are_removals_due = True
+            self._wake()
+
+    def _wake(self) -> None:
+        self._messages_changed.set()
+        self._messages_changed = anyio.Event()
+
+    @property
+    def _may_lack_entities(self) -> bool:
+        """True while the view may be incomplete, so that a message built from it could omit an entity that stays.
+
+        A host without its cable does not see what the others add, and its message could replace theirs later. While
+        a node catches up, it may get a device's new message before the values that this message shows.
+        """
+        return self._is_loading or self._link.is_offline or self._link.is_catching_up
 
     # -- writing -----------------------------------------------------------------------------------------------
 
@@ -229,18 +257,28 @@ class _Run:
             await anyio.sleep(QUIET_S)
 
     async def _keep_messages(self) -> None:
+        """Send all discovery messages. One task does it, so no entity returns while its removal is being repeated."""
+        # The previous run may have ended between the two rounds, and left a removed entity announced.
+        await self._send((topic, "") for topic in self._view.removal_topics())
         while True:
             changed = self._messages_changed
-            step = self._view.next_step(self._link.wall())
-            self._tell(entries_of(step))
-            devices = self._view.devices
-            self._link.facts(devices=len(devices), entities=sum(len(device.entities) for device in devices))
-            if step.messages:
-                await anyio.sleep(self._digest_s)
-                await self._refresh(step.refresh)
-            if step.is_last:
+            is_idle = self._may_lack_entities or await self._take_step()
+            if self._are_removals_due and not self._may_lack_entities:
+                await self._repeat_removals()
+            if is_idle:
                 await changed.wait()
                 await anyio.sleep(QUIET_S)
+
+    async def _take_step(self) -> bool:
+        """Write the next step towards the desired messages. Return True if it was the last."""
+        step = self._view.next_step(self._link.wall())
+        self._tell(entries_of(step))
+        devices = self._view.devices
+        self._link.facts(devices=len(devices), entities=sum(len(device.entities) for device in devices))
+        if step.messages:
+            await anyio.sleep(self._digest_s)
+            await self._refresh(step.refresh)
+        return step.is_last
 
     async def _refresh(self, topics: Iterable[str]) -> None:
         """Send values once more as live messages."""
@@ -258,15 +296,12 @@ class _Run:
                     await self._link.kv.send(path, found.value)
 
     async def _repeat_removals(self) -> None:
-        """Each time Home Assistant starts, repeat the removals that it missed while down."""
-        while True:
-            await self._started.wait()
-            self._started = anyio.Event()
-            again, gone = self._view.show_again()
-            if again:
-                await self._send(again)
+        """Repeat the removals that Home Assistant may have missed while it was down."""
+        self._are_removals_due = False
+        for messages in self._view.repeated_removals():
+            if messages:
+                await self._send(messages)
                 await anyio.sleep(self._digest_s)
-                await self._send(gone)
 
     async def _send(self, messages: Iterable[Sent]) -> None:
         for topic, payload in messages:

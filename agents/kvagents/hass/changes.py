@@ -3,7 +3,8 @@
 Home Assistant needs some changes made in several steps:
 
 * An entity must not be in two places at once, or directly replace another in the same place. The old one is removed
-  first, and the new one is added in the next step.
+  first, and the new one is added in the next step. If a partition has left an entity in two places, Home Assistant
+  may have loaded either, so it is moved in the same way.
 * A removed entity leaves its platform behind for as long as the removal is remembered.
 * After a configuration change, an entity that expires is unavailable until its next live value, so the value must
   be resent.
@@ -57,12 +58,11 @@ def next_step(
         if item not in forget:
             remains.setdefault(item.topic, {})[item.key] = {"p": item.config["p"]}
 
-    where = {entity_key(config): place for place, config in present.items()}
+    leaving_entities = {entity_key(item.config) for item in leaving}
     possible = {
         place: config
         for place, config in future.items()
-        if where.get(entity_key(config), place) == place
-        and entity_key(present.get(place, config)) == entity_key(config)
+        if entity_key(config) not in leaving_entities and entity_key(present.get(place, config)) == entity_key(config)
     }
     messages: dict[str, str | None] = {}
     refresh: set[str] = set()

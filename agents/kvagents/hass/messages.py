@@ -1,8 +1,10 @@
 """Encodes and decodes discovery messages, which describe a device and its entities. Pure.
 
 In the *device* form, one message holds all entities of a device. Releases before 2024.11 support only the
-*component* form, with one message per entity. A removed entity leaves its platform behind, ``{"p": "sensor"}``,
-because Home Assistant keeps entities that are merely omitted.
+*component* form, with one message per entity.
+
+Since 2027.1, Home Assistant deletes every entity that a device's message omits, so a message always holds the whole
+device. Older releases keep such an entity, so a removed one leaves a *stub* with its platform, ``{"p": "sensor"}``.
 """
 
 from __future__ import annotations

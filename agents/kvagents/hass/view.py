@@ -13,7 +13,7 @@ from kvagents.hass.changes import ChangeStep, next_step
 from kvagents.hass.config import Spec
 from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.messages import DEVICE, DiscoveryMessage, messages_of, read_message
-from kvagents.hass.removed import REMOVED, Removed, Sent, show_again
+from kvagents.hass.removed import REMOVED, Removed, Sent, repeated_removals
 from kvagents.hass.values import Hidden, group_values, opt_in_values, read_values
 from kvagents.hass.weeks import week_template
 from kvnode.client import ABSENT
@@ -132,12 +132,19 @@ class View:
     def next_step(self, now: datetime) -> ChangeStep:
         """Return the next step towards the desired discovery messages."""
         shown = {message.topic: message for message in self._messages.values()}
-        wanted = messages_of(self.devices, self._spec.prefix, form=self._spec.form)
-        return next_step(shown, wanted, self._removed.values(), now)
+        return next_step(shown, self._wanted(), self._removed.values(), now)
 
-    def show_again(self) -> tuple[list[Sent], list[Sent]]:
-        """Return the messages for a newly started Home Assistant: removed entities, then their removal."""
-        return show_again(self._removed.values(), self._messages.values())
+    def repeated_removals(self) -> tuple[list[Sent], list[Sent]]:
+        """Return the two rounds of messages for a newly connected Home Assistant."""
+        staying = [*self._messages.values(), *self._wanted().values()]
+        return repeated_removals(self._removed.values(), staying, self._spec.prefix)
+
+    def removal_topics(self) -> set[str]:
+        """Return the topics at which a removed entity may have been announced."""
+        return {item.removal_topic(self._spec.prefix) for item in self._removed.values()}
+
+    def _wanted(self) -> dict[str, DiscoveryMessage]:
+        return messages_of(self.devices, self._spec.prefix, form=self._spec.form)
 
 
 def entries_of(step: ChangeStep) -> dict[Path, Any]:

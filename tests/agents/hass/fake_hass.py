@@ -1,7 +1,8 @@
 """How Home Assistant takes discovery messages, as its ``mqtt/discovery.py`` and ``mqtt/entity.py`` do it.
 
-What it does not do itself is what hurts: an entity that is left out stays, one with the unique id of another is
-ignored, and what was removed while it was off is never cleaned up.
+Since 2027.1, a device's message is its whole state, and an entity that it omits is deleted. Older releases keep such
+an entity. All releases ignore an entity with the unique id of another, and never clean up what was removed while they
+were off.
 """
 
 from __future__ import annotations
@@ -13,8 +14,12 @@ from typing import Any
 class FakeHass:
     """`registry` has what people see, by platform and unique id: present, or "unavailable" for ever."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, deletes_omitted: bool = True) -> None:
+        self._deletes_omitted = deletes_omitted
         self.registry: set[tuple[str, str]] = set()
+        self.deleted: set[tuple[str, str]] = set()
+        """Every entity that has left the registry, even if it has returned."""
+        self.device_names: dict[str, str] = {}
         self.complaints: list[str] = []
         self.loaded: dict[tuple[str, str, str], dict[str, Any]] = {}
         """By topic, key and platform."""
@@ -34,6 +39,10 @@ class FakeHass:
                 self._remove(place)
             return
         message = json.loads(payload)
+        if is_device and self._deletes_omitted:
+            named = {(topic, key, config["p"]) for key, config in message["cmps"].items()}
+            for place in [place for place in self.loaded if place[0] == topic and place not in named]:
+                self._remove(place)
         if is_device:
             shared = {"dev": message["dev"], "o": message["o"]}
             for key, config in message["cmps"].items():
@@ -45,7 +54,9 @@ class FakeHass:
     def _entity(self, place: tuple[str, str, str], config: dict[str, Any]) -> None:
         if not config:
             self._remove(place)
-        elif place in self.loaded:
+            return
+        self.device_names[config["dev"]["ids"][0]] = config["dev"]["name"]
+        if place in self.loaded:
             if self.loaded[place]["uniq_id"] != config["uniq_id"]:
                 self.complaints.append(f"{place}: an entity cannot become another one")
             self.loaded[place] = config
@@ -61,4 +72,5 @@ class FakeHass:
     def _remove(self, place: tuple[str, str, str]) -> None:
         if place in self.loaded:
             self.registry.discard(self._id(place))
+            self.deleted.add(self._id(place))
             del self.loaded[place]

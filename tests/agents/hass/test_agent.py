@@ -140,9 +140,11 @@ async def test_home_assistant_is_told_what_it_missed(node: NodeProcess):
             await entities(kv, "four", "four_a", "temp")
             await until(kv, P("mqtt.kvnode.removed.four.device.kv_four_a.window.binary_sensor"), bool)
             await kv.send("mqtt.homeassistant.status", {"payload": "online", "content_type": "text/plain"})
-            again, gone = [json.loads((await anext(messages)).value)["cmps"] for _ in range(2)]
-        assert again["window"]["stat_t"] == "kv/four/a/window"
-        assert gone == {"window": {"p": "binary_sensor"}}
+            again, gone = [await anext(messages) for _ in range(2)]
+        assert again.path == gone.path
+        assert again.path.is_below(message_path("four/binary_sensor/kvnode-removed"))
+        assert json.loads(again.value)["uniq_id"] == "kv_four.a.window"
+        assert gone.value == ""
 
 
 async def test_what_the_node_refuses_is_an_error(monkeypatch: pytest.MonkeyPatch, node: NodeProcess):

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
@@ -266,6 +267,90 @@ def test_home_assistant_restarts(house: House, hass: HomeAssistant):
     house.write({"@.sources.home.barn.gate": ABSENT, "home.barn.gate": ABSENT, "home.barn.temp": 8})
     hass.start()
     hass.shows({"home.barn.temp": "8", "home.barn.gate": None})
+
+
+def registered(hass: HomeAssistant, room: str) -> dict[str, tuple[Any, ...]]:
+    """Return the ids, names and areas of the entities below a path, by unique id."""
+    fields = ("id", "entity_id", "name", "area_id")
+    entries = hass.command("config/entity_registry/list")
+    own = [entry for entry in entries if entry["unique_id"].startswith(f"kv_{room}.")]
+    return {entry["unique_id"]: tuple(entry[field] for field in fields) for entry in own}
+
+
+def customise(hass: HomeAssistant, path: str) -> None:
+    """Give a switch that is off an id, a name and an area, as its owner would."""
+    name = path.replace(".", "_")
+    area = hass.command("config/area_registry/create", name=name)["area_id"]
+    settings = {"new_entity_id": f"switch.my_{name}", "name": f"My {name}", "area_id": area}
+    hass.command("config/entity_registry/update", entity_id=hass.entity(path), **settings)
+    hass.shows({path: "off"})
+
+
+def withdraw(house: House, *paths: str) -> None:
+    """Remove values, and wait until the agent has recorded that."""
+    house.write({f"@.sources.{path}": ABSENT for path in paths})
+    for path in paths:
+        _, room, key = path.split(".")
+        house.wait_for_any(f"mqtt.kvnode.removed.homeassistant.device.kv_home_{room}.{key}.switch")
+
+
+def test_a_room_outlasts_restarts_after_removals(house: House, hass: HomeAssistant):
+    """The end of the repeated removals shows in an entity that was removed while Home Assistant was down."""
+    paths = [f"home.garret.{name}" for name in ("lamp", "fan", "heater", "pump", "radio")]
+    lamp, fan, heater, pump, radio = paths
+    hut = ["home.hut.lamp", "home.hut.fan"]
+    for path in (*paths, *hut):
+        house.add(path, False, "switch", f"{path}.set")
+    hass.shows(dict.fromkeys((*paths, *hut), "off"))
+    customise(hass, lamp)
+    kept = {key: entry for key, entry in registered(hass, "home.garret").items() if key in (f"kv_{lamp}", f"kv_{fan}")}
+    withdraw(house, heater)
+    house.write({"@.about.home.garret": {"name": "Studio"}})
+    hass.says(fan, friendly_name="Studio Fan")
+    hass.shows({heater: None})
+
+    for missed in ([pump, *hut], [radio]):
+        hass.stop()
+        withdraw(house, *missed)
+        hass.start()
+        hass.shows({**dict.fromkeys([heater, *missed]), lamp: "off", fan: "off"})
+        assert kept.items() <= registered(hass, "home.garret").items()
+    assert registered(hass, "home.garret") == kept
+    devices = {device["name"] for device in hass.command("config/device_registry/list")}
+    assert devices & {"Studio", "Garret", "Hut"} == {"Studio"}
+    hass.call("switch.turn_on", lamp)
+    house.wait_for(f"{lamp}.set", True)
+
+    house.add(heater, True, "switch", f"{heater}.set")
+    hass.shows({heater: "on", lamp: "off", fan: "off"})
+
+
+def test_a_room_that_is_removed_while_the_brokers_are_down_vanishes(house: House, hass: HomeAssistant):
+    for path in ("home.tent.lamp", "home.tent.fan", "home.van.lamp", "home.van.fan"):
+        house.add(path, False, "switch", f"{path}.set")
+        hass.shows({path: "off"})
+    for host in house.hosts:
+        host.kill_broker()
+    withdraw(house, "home.tent.lamp", "home.tent.fan", "home.van.fan")
+    for host in house.hosts:
+        host.start_broker()
+    hass.shows({"home.tent.lamp": None, "home.tent.fan": None, "home.van.fan": None, "home.van.lamp": "off"})
+
+
+def test_an_entity_moves_to_another_room(release, house: House, hass: HomeAssistant):
+    """It must leave one device before it can join the other. Release 2025.4 then forgets what its owner has set."""
+    for path in ("home.east.lamp", "home.east.fan", "home.west.lamp"):
+        house.add(path, False, "switch", f"{path}.set")
+        hass.shows({path: "off"})
+    customise(hass, "home.east.fan")
+    before = registered(hass, "home.east") | registered(hass, "home.west")
+    house.write({"@.about.home.west.fan": {"id": "home.east.fan"}, "@.sources.home.east.fan": ABSENT})
+    house.add("home.west.fan", True, "switch", "home.west.fan.set")
+    hass.shows({"home.east.fan": "on", "home.east.lamp": "off", "home.west.lamp": "off"})
+    after = registered(hass, "home.east") | registered(hass, "home.west")
+    if release == RELEASES["2025.4"]:
+        del before["kv_home.east.fan"]
+    assert before.items() <= after.items()
 
 
 def test_the_broker_restarts(house: House, hass: HomeAssistant):
