@@ -43,7 +43,7 @@ def test_the_rules_do_what_home_assistant_has_done(name: str):
 @pytest.mark.timeout(1_800)
 @pytest.mark.parametrize("name", [*RECORDED, "forms-actions.txt"])
 def test_the_recorded_actions_are_those_of_a_real_home_assistant(name: str):
-    found = [line(command) for log in in_home_assistant(RELEASES["2026.11"], recorded_days(name)) for command in log]
+    found = [line(command) for log in in_home_assistant(RELEASES["2027.1"], recorded_days(name)) for command in log]
     assert sorted(found) == sorted((DATA / name).read_text().splitlines())
 
 
