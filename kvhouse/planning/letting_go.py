@@ -76,7 +76,8 @@ async def _until_it_has_its_entries(link: CommandSession, root: Path, status: Pa
 
 async def _end_deleted_rules(link: CommandSession, is_selected: Callable[[Path], bool]) -> None:
     """Do for the selected rules without an entry what their agent has not done."""
-    from kvagents.rules.model.state import State  # needs the extra of the rules
+    from kvagents.rules.engine.endings import Outlook, states_in  # needs the extra of the rules
+    from kvagents.rules.model.state import state_of
     from kvagents.rules.parsing.rule import author_of
     from kvagents.rules.runtime.retirement import holds_of, lift, retire
 
@@ -85,18 +86,17 @@ async def _end_deleted_rules(link: CommandSession, is_selected: Callable[[Path],
     holds = await _values_below(link, HOLDS)
     present = holders(entries, stored)
     names = {path[len(RULES) + 1 :] for path in entries}
-    for place, entry in stored.items():
-        rule = RULES / place[len(STATES) :]
-        state = State.from_value(entry)
-        if state is None or rule in entries or not is_selected(rule):
-            continue
+    by_rule = {RULES / place[len(STATES) :]: entry for place, entry in stored.items() if isinstance(entry, dict)}
+    deleted = states_in({rule: entry for rule, entry in by_rule.items() if rule not in entries and is_selected(rule)})
+    partings = Outlook(deleted, {}, {}, SYSTEM.now()).partings()
+    for rule, state in deleted.items():
         own_holds = holds_of({state.holder or author_of(rule)} - present, holds)
         has_moved = rule[len(RULES) + 1 :] in names
         with link.limit(2 * RELEASE_S):
             if not has_moved:
-                await retire(link.client, rule, state, own_holds)
+                await retire(link.client, rule, partings.get(rule, ()), own_holds)
                 await lift(link.client, own_holds, state.footprint, RELEASE_S)
-            await link.client.batch([Del(place)])
+            await link.client.batch([Del(state_of(rule))])
 
 
 async def unreleased(link: CommandSession, select: Callable[[Iterable[Path]], Collection[Path]]) -> Collection[Path]:

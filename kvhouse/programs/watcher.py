@@ -1,6 +1,6 @@
 """Wakes the supervisor of a host when the configuration in the tree is no longer the one that it has acted on.
 
-The same program writes the host's health report.
+The same program writes the host's health report, and closes the errors of outputs that have lost their rules.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import msgspec
 
 from kvagents.framework.running.server import Launch
 from kvagents.framework.toolbox.adoption import is_by_its_agent
+from kvagents.framework.toolbox.left_outputs import OF_ALL_AGENTS, watch_left
 from kvhouse.host.lineup import WATCHER, Watched
 from kvhouse.programs.plain_rules import RULES, is_ordinary, plain_rules
 from kvhouse.upkeep.health import LOOK_S, HealthReporter
@@ -79,6 +80,7 @@ async def _serve(
         tasks.start_soon(HealthReporter(client, socket, watched, partial(load_upkeep, socket)).run)
         tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], socket)
         tasks.start_soon(_watch_removal, client, watched, socket)
+        tasks.start_soon(watch_left, client, OF_ALL_AGENTS)  # a removed agent cannot close them
         for agent in unadmitted:
             tasks.start_soon(_watch_admission, client, agent, socket)
         await watch(client)

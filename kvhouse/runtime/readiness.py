@@ -16,7 +16,9 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.cal.partings import end_matches, from_status, obsolete_memos
 from kvagents.framework.running.declarations import PendingPoints
+from kvagents.framework.toolbox.left_outputs import OF_ALL_AGENTS
 from kvhouse.host.hosts import root_of
 from kvhouse.host.lineup import Lineup
 from kvnode.cli.errors import complain
@@ -29,7 +31,7 @@ from kvnode.data.errors import ERRORS, ErrorBook, ErrorRecord
 from kvnode.model.applied import RECORD
 from kvnode.model.hosts import CLAIMS
 from kvnode.model.own_files import OwnFiles
-from kvnode.model.sources import STATUS, Source
+from kvnode.model.sources import MATCHES, STATUS, Source
 
 PATIENCE_S: Final = 10.0
 FOLLOW_S: Final = 45.0
@@ -197,12 +199,24 @@ async def acknowledge(
 async def forget_removed(programs: Lineup, roots: Collection[Path]) -> None:
     """Delete the reports of the agents that a host has run, unless they are still among the house's `roots`.
 
-    A removed agent loses its rights before it stops, so it cannot say so itself.
+    A removed agent loses its rights before it stops, so it cannot say so itself. The errors that name the outputs which
+    it has left stay open.
     """
     async with connect(f"unix:{programs.socket}", author="kv up", patient=True) as client:
         before = await acknowledgement(client, programs.host) or {"agents": []}
         removed = [root for root in map(root_of, before["agents"]) if root not in roots]
+        for root in removed:
+            await _end_matches(client, root)
         for top in (place / root[1:] for root in removed for place in (STATUS, ERRORS, CLAIMS)):
             async with client.tree(top) as rows:
-                if reports := [Del(row.path) async for row in rows]:
+                if reports := [Del(row.path) async for row in rows if not OF_ALL_AGENTS.matches(row.path)]:
                     await client.batch(reports, idempotent=True)
+
+
+async def _end_matches(client: Client, root: Path) -> None:
+    """End what the calendars of a removed agent have begun, in case it was stopped before it could."""
+    status = await visible(client, STATUS / root[1:])
+    matches = from_status(status.value.get(MATCHES)) if status is not None and isinstance(status.value, dict) else []
+    await end_matches(client, matches, ())
+    if memos := obsolete_memos(matches, ()):
+        await client.batch([Del(memo) for memo in memos], idempotent=True)

@@ -29,6 +29,7 @@ from . import (
     generate_ailments,
     generate_derived,
     generate_edits,
+    generate_endings,
     generate_gateways,
     generate_mechanisms,
     generate_meetings,
@@ -61,6 +62,7 @@ _ALL_FAMILIES: Final = _FAMILIES | {
     "trials": generate_trials.generate,
     "edits": generate_edits.generate,
     "owners": generate_owners.generate,
+    "endings": generate_endings.generate,
     "sites": generate_sites.generate,
 }
 

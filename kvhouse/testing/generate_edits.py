@@ -57,7 +57,7 @@ class _Editor:
         for room in self._rooms:
             yield f"sensor home.{room}.level on bus"
             for output in self._choices(room)["output"]:
-                yield f"{_SORTS[room].role} {output} on bus"
+                yield f"{_SORTS[room].role} {output} on bus" + " {unit: °C}" * (_SORTS[room].role == "setpoint")
             yield self._version(room, list(self._choices(room)))
         yield f"agent rules house on {self._hosts[-1]}"
 

@@ -100,7 +100,7 @@ class _Remover:
 
     def _build(self, owner: _Owner) -> Iterator[str]:
         rest = "false" if owner.role == "relay" else "0"
-        has_fail_safe = self._rng.random() < 0.3
+        has_fail_safe = self._rng.random() < 0.3 or owner is _OWNERS["den"]  # or it could be a freezer
         yield "sensor ROOM.temp on meter {kind: temperature}"
         yield "turn ROOM.temp 21"
         yield f"{owner.role} OUT on bus" + (f" {{fail_safe: {rest}}}" if has_fail_safe else "")

@@ -180,6 +180,10 @@ class Journal:
     """The outputs that have lost their points, by the time of that edit."""
     rests: dict[str, Any] = field(default_factory=dict)
     """The value that an output must have once nothing needs it any more."""
+    orphaned_at: dict[str, float] = field(default_factory=dict)
+    """When each of these outputs lost its only rule, by the next edit."""
+    unfinished: set[str] = field(default_factory=set)
+    """Those of them that the rule would still have set back."""
 
     def is_edited(self, output: str) -> bool:
         """Return True for an output of an edited rule, which has laws of its own."""

@@ -145,6 +145,8 @@ def errors_tell(journal: Journal) -> Iterator[str]:
         is_of_command = path.endswith((".command", ".clock")) or text.startswith(("late: ", "missed: "))
         if text.startswith("not_moved: ") and _has_unmoved_door(journal, text):
             continue
+        if text.startswith("left: ") and journal.names_edited_door(text):
+            continue
         if not is_of_command or not (journal.faults or _channels(journal, "setpoint")):
             yield f"{path} is still open: {text}"
 

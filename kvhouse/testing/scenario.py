@@ -31,6 +31,7 @@ from . import (
     device_laws,
     edit_laws,
     editing,
+    ending_laws,
     explanation_laws,
     failover_laws,
     fitness_laws,
@@ -64,6 +65,7 @@ QUIET_S: Final = 25.0
 CHECK: Final = "check laws"
 CHECK_ASSURANCES: Final = "check assurances"
 CHECK_OWNERS: Final = "check owners"
+CHECK_ENDINGS: Final = "check endings"
 RULES: Final = "agent.rules.house"
 MORE_LAWS: Final = (
     *cause_laws.LAWS,
@@ -77,6 +79,7 @@ MORE_LAWS: Final = (
     *trial_laws.LAWS,
     *edit_laws.LAWS,
     *owner_laws.LAWS,
+    *ending_laws.LAWS,
     *assurance_laws.LAWS,
     *explanation_laws.LAWS,
 )
@@ -336,6 +339,12 @@ class _Player:
     @_step("NAME rests at TEXT")
     async def _rests(self, path: str, value: str) -> None:
         self.journal.rests[self._house.channel(path).path] = _value(value)
+
+    @_step("NAME loses its rule[ (unfinished)]")
+    async def _loses_rule(self, path: str, unfinished: str | None) -> None:
+        if unfinished:
+            self.journal.unfinished.add(path)
+        self.journal.orphaned_at[self._house.channel(path).path] = self._house.age_s
 
     @_step("listen to NAME")
     async def _listen(self, path: str) -> None:
@@ -714,6 +723,10 @@ class _Player:
     @_step(CHECK_OWNERS)
     async def _check_owners(self) -> None:
         self._check_only((*owner_laws.LAWS, *assurance_laws.LAWS))
+
+    @_step(CHECK_ENDINGS)
+    async def _check_endings(self) -> None:
+        self._check_only(ending_laws.LAWS)
 
     def _check_only(self, laws: Sequence[Callable[[Journal], Iterable[str]]]) -> None:
         self.journal.end = anyio.current_time()

@@ -27,6 +27,8 @@ ACKNOWLEDGED: Final = Path(("@", "acknowledged"))
 MAX_RECORDS: Final = 1000
 """The limit per subsystem. Resolved records are evicted first; if all are open, new errors are not recorded."""
 MAX_MESSAGE_CHARS: Final = 500
+LEFT: Final = "left"
+"""The code of the error for an output that has lost its rule. It outlives its subsystem, so no book keeps it."""
 
 
 class Severity(IntEnum):
@@ -168,6 +170,8 @@ class ErrorBook:
         """Take over a record found at `place`, as an earlier run left it, unless this run has one for its path."""
         path = self._root / place[len(self.top) :]
         record = ErrorRecord.from_value(value)
+        if record is not None and record.code == LEFT:
+            return
         if record is None or record.path != path:
             self._changed[path] = None  # malformed, so it will be replaced or removed
         elif path not in self._records and self._has_room():
@@ -176,7 +180,8 @@ class ErrorBook:
     def compare(self, stored: Mapping[Path, Any]) -> None:
         """Mark a record as changed if it is open either here or among the `stored` ones, but not in both."""
         records = (ErrorRecord.from_value(value) for value in stored.values())
-        theirs = {record.path for record in records if record and record.is_open and record.subsystem == self.subsystem}
+        own = (record for record in records if record and record.subsystem == self.subsystem and record.code != LEFT)
+        theirs = {record.path for record in own if record.is_open}
         self._changed |= dict.fromkeys(theirs ^ {record.path for record in self.open()})
 
     def fail(self, path: Path, code: str, message: str, now: datetime, severity: Severity = Severity.ERROR) -> bool:

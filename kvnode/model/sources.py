@@ -26,6 +26,8 @@ UNDECLARED: Final = "undeclared"
 """The code of a refused write to a device whose agent has not declared it yet."""
 SIMULATED: Final = "simulated"
 """The field of a status that marks a stand-in, whose inputs people set themselves."""
+MATCHES: Final = "matches"
+"""The field of a status that lists the outputs of calendars. The next run ends those that it no longer has."""
 MISSED: Final = 2.5
 """An agent counts as lost when its status is older than this many reporting intervals."""
 SILENT_S: Final = 25 * 3600.0
@@ -111,6 +113,8 @@ class Source:
     """True if its device announces it as its main feature, although its path has a name."""
     relay: Path | None = None
     """For the position and the movement of a door that is made of a relay and contacts, the point of that relay."""
+    fail_safe: bool | None = None
+    """The fail-safe value of a switch. A rule that is taken away never gives the switch the other value."""
 
     @property
     def is_sent_once(self) -> bool:
@@ -133,6 +137,7 @@ class Source:
             "device_class": self.device_class,
             "main": self.main or None,
             "relay": self.relay,
+            "fail_safe": self.fail_safe,
         }
         known = {key: value for key, value in more.items() if value is not None}
         return {"agent": self.agent, "config": self.config, "stale_after": self.stale_after_s, **known}
@@ -164,6 +169,7 @@ class Source:
             device_class=_field(value, "device_class", str),
             main=value.get("main") is True,
             relay=_field(value, "relay", Path),
+            fail_safe=_field(value, "fail_safe", bool),
         )
 
     def is_stale(self, written: datetime, now: datetime) -> bool:

@@ -19,7 +19,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path, PathError
-from kvnode.data.errors import ErrorRecord
+from kvnode.data.errors import LEFT, ErrorRecord
 
 from .channels import CHANNELS
 from .device_model import Device, Devices, find_devices
@@ -71,6 +71,7 @@ class Headline(StrEnum):
     STILL_LOCKED = "{name} is still locked."
     STILL_UNLOCKED = "{name} is still unlocked."
     NOT_SET = "{name} has not been set."
+    LEFT = "{name} stays as it is."
     CHANNEL = "Messages to “{name}” may not arrive."
     HOST_DOWN = "There has been no contact with {name} since {time}."
     HOST = "The computer {name} needs attention."
@@ -99,6 +100,7 @@ ADVICE: Final = {
     Headline.RULE_LACKS: "Bring that back, or edit the rule.",
     Headline.RULE: "Open the rule and check it.",
     **dict.fromkeys((*_LEFT_BEHIND.values(), Headline.NOT_SET), "A rule could not act in time. Set it yourself."),
+    Headline.LEFT: "Nothing sets it back any more. Check it, and set it yourself.",
     Headline.CHANNEL: "Send a test message under Set up.",
     Headline.HOST_DOWN: "Check the computer's power and network cable.",
     Headline.HOST: "Run kv doctor there.",
@@ -234,6 +236,8 @@ class Wording:
         kind, _, name = record.subsystem.partition("/")
         if record.code == HOST_DOWN:
             return Explanation(Headline.HOST_DOWN, {"name": listed(hosts_named_in(record))}, "nodes")
+        if record.code == LEFT:
+            return Explanation(Headline.LEFT, {"name": self.name_of(record.path)}, "value", str(record.path))
         if kind in _OF_HOSTS:
             return Explanation(Headline.HOST, {"name": name}, "nodes")
         if record.path[:2] == _RULES and len(record.path) > 3:

@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
+import anyio
 import pytest
 from xknx.dpt import DPTBinary
 
-from kvagents.framework.running.consequences import consequences
+from kvagents.framework.running.consequences import affected_by
 from kvagents.framework.running.edits import Edit
 from kvagents.knx.datapoints import address_number
 from kvagents.knx.simulated import Installation
-from kvagents.rules.model.state import state_of
+from kvagents.rules.agent import Rules
 from kvhouse.planning.checks import check
 from kvnode.core.path import Path
 from kvnode.model.trial import TRIAL
 from tests.agents.knx.counterparts import Simulated
-from tests.agents.rules.house import ROOT, House
+from tests.agents.rules.house import ROOT
 from tests.house.test_exporting import house_of
 from tests.houses.recipe_stories import RULES
 from tests.support.browser import expect, launch, new_tab
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
+from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
-__all__ = ["real_house"]
+__all__ = ["anyio_backend", "real_house"]
 BATH = ROOT / "bath"
 HEAT = {"in": "home", "while": "cold", "do": {"valve": True}, "else": {"valve": False}}
 RUN = {"in": "home", "while": "cold", "do": [{"valve": True}, "5 min", {"valve": False}]}
@@ -48,12 +50,13 @@ RUN = {"in": "home", "while": "cold", "do": [{"valve": True}, "5 min", {"valve":
         ({"bath": RUN}, Edit({}, [BATH]), False),
     ],
 )
-def test_an_edit_names_just_what_it_leaves_on(rules, edit: Edit, is_named: bool) -> None:
-    home = House(rules, cold=True, valve=False)
-    entries = {ROOT / name: rule for name, rule in rules.items()}
-    states = {state_of(path): home.engine.state(path).value() for path in entries}
-    lines = [str(affected) for affected in consequences(entries | states, edit).affected]
-    assert ["home.valve stays on" in line for line in lines] == [True] * is_named
+@pytest.mark.anyio
+async def test_an_edit_names_just_what_it_leaves_on(rules, edit: Edit, is_named: bool) -> None:
+    tree = VirtualNode({**{str(ROOT / name): rule for name, rule in rules.items()}, "home.cold": True})
+    async with running(Rules(), tree), tree.connect() as kv:
+        await anyio.sleep(5)
+        lines = [str(affected) for affected in await affected_by(kv, edit)]
+    assert ["home.valve stays on" in line for line in lines if " stays " in line] == [True] * is_named
 
 
 @pytest.mark.parametrize(

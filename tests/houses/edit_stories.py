@@ -33,8 +33,8 @@ WIRES = {
     "open": "contact home.open on bus",
     "plug": "relay home.plug on bus",
     "other": "relay home.other on bus",
-    "goal": "setpoint home.goal on bus",
-    "spare": "setpoint home.spare on bus",
+    "goal": "setpoint home.goal on bus {unit: °C}",
+    "spare": "setpoint home.spare on bus {unit: °C}",
     "chime": "action home.chime on bus",
     "gate.position": "door home.gate.position on bus",
     "yard_gate": "pulse home.yard_gate on bus",
@@ -225,7 +225,7 @@ STORIES = {
     ),
     "a dropped door is reported": Story(
         {"a": CAR | {"while": "open", "else": {"home.gate.position": 100}}},
-        [OPEN, edit({"while": "open", "do": {"plug": True}}), error("not_moved")],
+        [OPEN, edit({"while": "open", "do": {"plug": True}}), error("left", "left.home.gate.position")],
         {"gate.position": [0], "plug": [True]},
     ),
     "a dropped door that has not moved needs no error": Story(

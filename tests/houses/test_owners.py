@@ -52,6 +52,11 @@ def live(rule: str, story: str, *, out: str = "relay home.out on bus", more: str
     """)
 
 
+def heater_for(rule: str) -> str:
+    """Unless its rule is active while it is on, only the fail-safe value tells a heater from a freezer."""
+    return "relay home.out on bus" + ("" if rule == HEATING else " {fail_safe: false}")
+
+
 def warnings(journal) -> list[str]:
     return [line for _, lines in journal.edits for line in lines if " stays " in line]
 
@@ -61,7 +66,7 @@ def warnings(journal) -> list[str]:
 
 @each_end
 @pytest.mark.parametrize("down", ["", "stop", "kill"])
-def test_a_rule_that_goes_sets_its_else_but_sends_nothing_and_moves_no_door(end, down):
+def test_a_rule_that_goes_switches_off_but_starts_nothing_sends_nothing_and_moves_no_door(end, down):
     steps = f"{down} rules/house\n{end}\nstart rules/house" if down else end
     journal = live(
         "while: temp < 20, do: {out: true}, else: {out: false, fan: true, gate_door: 0, event: {home.note: off}}",
@@ -69,7 +74,7 @@ def test_a_rule_that_goes_sets_its_else_but_sends_nothing_and_moves_no_door(end,
         expect real home.out = true
         {steps}
         within 30 s expect real home.out = false
-        within 5 s expect real home.fan = true
+        for 5 s expect real home.fan = false
         expect 0 writes to home.gate_door.position
         expect events at home.note = []
         """,
@@ -109,6 +114,7 @@ def test_a_thermostat_that_comes_back_heats_again(rule, key, bad, good):
         turn home.temp 30
         within 9 s expect real home.out = false
         """,
+        out=heater_for(rule),
     )
 
 
@@ -177,7 +183,7 @@ def test_a_borrowed_value_is_given_back():
     live(
         "while: temp < 20, do: {out: 8}, else: {restore: out}",
         f"expect real home.out = 8\ndelete {RULE}\nwithin 9 s expect real home.out = 21",
-        out="setpoint home.out on bus\nturn home.out 21",
+        out="setpoint home.out on bus {unit: °C}\nturn home.out 21",
     )
 
 
@@ -200,6 +206,7 @@ def test_a_paused_thermostat_stops_heating_and_does_not_start_again(rule):
         turn home.temp 1
         within 9 s expect real home.out = true
         """,
+        out=heater_for(rule),
     )
 
 
@@ -473,7 +480,7 @@ def test_no_edit_opens_the_main_during_a_leak(end, otherwise):
         f"""
         {end}
         for 30 s expect real home.out = false
-        expect @.commands.mqtt.bus.home.out.set has {{afterwards: {"null" if "delete" in end else "false"}}}
+        expect @.commands.mqtt.bus.home.out.set has {{afterwards: {"false" if end == ENDS["mistyped"] else "null"}}}
         """,
     )
 
@@ -557,7 +564,7 @@ def test_random_houses_leave_nothing_on(seed):
 @pytest.mark.parametrize(
     ("target", "result", "edit"),
     [
-        ("kvagents.rules.runtime.retirement.ends_of", {}, ENDS["deleted"]),
+        ("kvagents.framework.toolbox.partings.last_value", None, ENDS["deleted"]),
         ("kvagents.framework.driving.fail_safe.parting_value", NOTHING, LOSSES["replaced"]),
     ],
 )

@@ -58,6 +58,7 @@ from kvnode.model.lead import CHOSEN, PREFERRED
 from kvnode.model.locale import Locale
 from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.outcomes import Last
+from kvnode.model.point import Point
 from kvnode.model.points import Points
 from kvnode.model.quality import AgentStatus
 from kvnode.model.sources import PartOf, Quality, Source
@@ -586,8 +587,9 @@ def test_holds_that_stay_rest_values_and_the_endings_of_a_rule() -> None:
     assert Decision.from_record(valve).rest == 5
     assert Decision.from_record(heater).renew_within == 10
     assert WrittenSetpoints.from_origins(thermostat["origins"]) == (8, {17: 21})
-    ends = ends_of(State.from_value(frost))
-    assert {str(path): setting.end for path, setting in ends.items()} == {"home.heater": False, "home.fan": True}
+    ends = ends_of(State.from_value(frost), Point)
+    assert {str(path): setting.end for path, setting in ends.items()} == {"home.heater": False}
+    assert State.from_value(frost).endings[P("home.fan")].end is True
     assert named_rest(author, P("home.boiler.on.set")) is False
     assert is_guard(author, P("home.boiler.on.set"))
 

@@ -80,6 +80,10 @@ class Calendar:
         """A path below `dest`."""
         return self.dest / names
 
+    def memo_of(self, dest: Path) -> Path:
+        """The entry that holds the last outcome of the matches for a path."""
+        return self.at("match", str(dest))
+
 
 def plan(config: Config, checker: Checker) -> Plan[Calendar]:
     """One binding for each calendar."""

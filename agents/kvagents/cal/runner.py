@@ -206,7 +206,7 @@ class Runner:
             values = [match.value for match in matches if match.matches(running)]
             is_running = bool(values)
             values += [match.otherwise for match in matches if match.otherwise is not ABSENT]
-            memo = calendar.at("match", name)
+            memo = calendar.memo_of(dest)
             outcome = {"value": values[0]} if values else {}
             was_held = self._held.pop(name, None) == outcome
             is_harmless = is_running and tree.value(memo) == {"value": tree.value(dest)}  # nobody has set it by hand

@@ -5,13 +5,16 @@ from __future__ import annotations
 import codecs
 from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path as FilePath
 from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
+from msgspec.structs import replace
 
 from kvagents.rules.model.state import State, TracedRun
+from kvnode.client.points import read_point
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
 from kvnode.data.text.value_text import parse_json
@@ -142,6 +145,8 @@ def test_an_ignored_attribute_does_not_prevent_an_import(kv: Kv, fake: FakeClien
 
 def test_an_import_names_what_it_leaves_on(kv: Kv, house: FakeClient, tmp_path: FilePath):
     hall = {"in": "home", "while": "motion", "do": {"lamp": True}}
+    house.point = partial(read_point, house)
+    house.put(replace(reading("home.lamp", True), author="rules/house.hall"))
     state = House({"hall": hall}, motion=True, lamp=False).engine.state(ROOT / "hall")
     house.put(reading("agent.rules.house.hall", hall), reading("@.rules.house.hall", state.value()))
     file = tmp_path / "rules.yaml"

@@ -37,7 +37,7 @@ def test_a_stopped_run_goes_on_under_a_new_name(line: str) -> None:
 
 
 @pytest.mark.anyio
-async def test_the_error_of_a_broken_rule_names_what_stays_on_also_after_a_restart() -> None:
+async def test_an_error_names_what_a_broken_rule_leaves_on_also_after_a_restart() -> None:
     endless = {key: value for key, value in HEAT.items() if key != "else"}
     tree = VirtualNode({"agent.rules.house.bath": endless, "home.cold": True})
     for _ in range(2):
@@ -45,4 +45,6 @@ async def test_the_error_of_a_broken_rule_names_what_stays_on_also_after_a_resta
             await anyio.sleep(5)
             tree.put("agent.rules.house.bath", endless | {"while": "cold >"})
             await anyio.sleep(5)
-            assert tree.at("@.errors.rules.house.bath")["message"].endswith("home.valve stays on")
+            assert (
+                tree.error("rules.house.left.home.valve") == "home.valve stays on, as the rule house.bath has left it"
+            )

@@ -25,15 +25,24 @@ from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.use import ADOPTS, WRITES, Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.abandoned import abandoned, forgotten
-from kvagents.framework.running.edits import Affected, Consequences, Edit, Unowned, read_surroundings, still_affected
+from kvagents.framework.running.edits import (
+    Affected,
+    Consequences,
+    Edit,
+    Unjudged,
+    Unowned,
+    read_surroundings,
+    still_affected,
+)
 from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.framework.running.trial import split_for_trial
 from kvagents.framework.toolbox.adoption import requested_places
+from kvagents.framework.toolbox.partings import Parting, Partings
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.channels import channels_in
-from kvnode.model.points import Points
+from kvnode.model.points import Point, Points
 from kvnode.model.roles import Role
 from kvnode.model.sources import Source
 from kvnode.model.trial import HouseTrial
@@ -97,6 +106,10 @@ class Wiring:
         if self._points.is_point(point) and not is_emptied:
             yield point
 
+    def point(self, path: Path) -> Point:
+        """Describe a value."""
+        return self._points.point(path)
+
     def room_of(self, point: Path) -> str | None:
         """Return the room of a point's device."""
         device = self.wording.devices.owner(point)
@@ -124,9 +137,9 @@ def consequences(
         following = {entry: rule for entry, rule in following.items() if tied.reached[entry] == before.reached[entry]}
     others = (before.reached.keys() | after.reached.keys()) - edit.paths - following.keys()
     affected = {entry: _affected(entry, before, after) for entry in others if entry in after.entries}
-    for entry, outputs in _left_on(before, after):
+    for entry, outputs in _partings(before, after):
         if entry not in following:
-            affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(leaves=outputs)
+            affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(partings=outputs)
     for entry, point, value in abandoned(before.survey, after.survey, HouseTrial.of(entries)):
         user = affected.get(entry, Affected(entry, entry_name(entry), [], []))
         output = Unowned(point, before.wording.name_of(point), value)
@@ -138,20 +151,33 @@ def consequences(
     )
 
 
-def _left_on(before: Wiring, after: Wiring) -> Iterator[tuple[Path, tuple[Unowned, ...]]]:
-    """Yield the running entries whose outputs nothing would set back."""
-    agents = by_agent(after.entries)
+def _partings(before: Wiring, after: Wiring) -> Iterator[tuple[Path, tuple[Unjudged, ...]]]:
+    """Yield the entries that let go of outputs because of the edit."""
     trial = HouseTrial.of(after.entries)
     made_safe = set(_made_safe(after, trial)) if trial.is_on else set()
     for root, kind in before.survey.kinds.items():
-        if kind.role is not Role.CONTROLLER:
-            continue
-        planned = after.survey.plans.get(root)
-        bindings, _ = split_for_trial(kind, {} if planned is None else planned.plan.bindings, trial)
-        for entry, values in kind.left_on(Config(root, agents.get(root, {})), bindings, before.entries).items():
-            if entry in before.survey.plans[root].plan.bindings or entry not in after.entries:
-                paths = [path for path in values if path not in made_safe]
-                yield entry, tuple(Unowned(path, before.wording.name_of(path), values[path]) for path in paths)
+        partings = _partings_under(after, before, root) if kind.role is Role.CONTROLLER else {}
+        anyway = _partings_under(before, before, root) if partings else {}
+        for entry, own in partings.items():
+            new = [parting for parting in own if parting not in anyway.get(entry, ())]
+            yield entry, tuple(_unjudged(parting, before, after) for parting in new if parting.output not in made_safe)
+
+
+def _partings_under(wiring: Wiring, before: Wiring, root: Path) -> Partings:
+    """Return what the agent at `root` lets go of, if it gets the entries of `wiring`."""
+    kind = before.survey.kinds[root]
+    planned = wiring.survey.plans.get(root)
+    former = before.survey.plans.get(root)
+    bindings, _ = split_for_trial(kind, {} if planned is None else planned.plan.bindings, HouseTrial.of(wiring.entries))
+    config = Config(root, by_agent(wiring.entries).get(root, {}))
+    return kind.partings({} if former is None else former.plan.bindings, config, bindings, before.entries)
+
+
+def _unjudged(parting: Parting, before: Wiring, after: Wiring) -> Unjudged:
+    point = after.point(parting.output)
+    if point.source is None:  # the edit may remove the output too
+        point = before.point(parting.output)
+    return Unjudged(parting, before.wording.name_of(parting.output), point)
 
 
 def _made_safe(wiring: Wiring, trial: HouseTrial) -> Iterator[Path]:

@@ -6,9 +6,10 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
-from kvagents.framework.errors import shown
-from kvagents.framework.tree.reads import entries_below, value_at
-from kvnode.client import Client, Del, KvError, Put, Refused
+from kvagents.framework.toolbox.letting_go import read_fates
+from kvagents.framework.toolbox.partings import Parting, Verdict, moves_text, stays_text
+from kvagents.framework.tree.reads import entries_below
+from kvnode.client import Client, Del, Put, Refused
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
 from kvnode.model.holds import Decision, rest_after
@@ -18,12 +19,14 @@ from kvnode.model.wording import listed
 
 if TYPE_CHECKING:
     from kvnode.client.points import PointState
+    from kvnode.model.point import Point
 
 STATES: Final = Path(("@", "rules"))
 _RULES: Final = Path(("agent", "rules"))
 _LAST_GOOD: Final = Path(("@", "heat"))
 _USERS: Final = (Path(("agent",)), Path(("web", "board")))
 _ANNOUNCEMENTS: Final = (Path(("mqtt", "homeassistant")), Path(("mqtt", "tasmota", "discovery")))
+_AT_WORK: Final = ("active", "footprint", "endings", "deferred", "schedule")
 _SORTS: Final = {("agent", "rules"): "rule", ("web", "board"): "dashboard", ABOUT: "group"}
 
 
@@ -61,14 +64,23 @@ class Unread(NamedTuple):
 
 
 class Unowned(NamedTuple):
-    """An output that keeps its value, although nothing will set it back."""
+    """An output that loses its owner, with the value that it is left at."""
 
     path: Path
     name: str
     value: Any
 
-    def __str__(self) -> str:
-        return stays_text(str(self.path), self.value)
+    def row(self) -> dict[str, Any]:
+        """Return it as JSON."""
+        return self._asdict() | {"path": str(self.path)}
+
+
+class Unjudged(NamedTuple):
+    """A parting from the output `name`, until :func:`still_affected` has read that. `point` is as the edit declares."""
+
+    parting: Parting
+    name: str
+    point: Point
 
 
 class Affected(NamedTuple):
@@ -85,6 +97,9 @@ class Affected(NamedTuple):
     """True if it is a driver's entry, and what it `leaves` is the device that it has had so far."""
     forgets: str = ""
     """The state that a controller's entry loses with its name."""
+    sets: tuple[Unowned, ...] = ()
+    """The outputs that get a last value, unlike those that it `leaves` as they are."""
+    partings: tuple[Unjudged, ...] = ()
 
     @property
     def sort(self) -> str:
@@ -94,17 +109,19 @@ class Affected(NamedTuple):
     def row(self) -> dict[str, Any]:
         """Return it as JSON."""
         row = self._asdict() | {"entry": str(self.entry), "sort": self.sort}
-        del row["unbinds"]
+        del row["unbinds"], row["partings"]
         if not self.forgets:
             del row["forgets"]
-        if row.pop("leaves"):
-            row["leaves"] = [{"path": str(path), "name": name, "value": value} for path, name, value in self.leaves]
+        for key, outputs in (("leaves", self.leaves), ("sets", self.sets)):
+            del row[key]
+            if outputs:
+                row[key] = [output.row() for output in outputs]
         return row
 
     @property
     def is_changed(self) -> bool:
         """False if the edit does nothing to it."""
-        return bool(self.loses or self.gains or self.stops or self.leaves or self.forgets)
+        return any((self.loses, self.gains, self.stops, self.leaves, self.forgets, self.sets, self.partings))
 
     def __str__(self) -> str:
         changes = ["stop"] if self.stops else []
@@ -112,8 +129,10 @@ class Affected(NamedTuple):
             changes.append(f"lose {listed(self.loses)}")
         if self.gains:
             changes.append(f"also use {listed(self.gains)}")
-        if self.leaves:
-            changes.append(self._leaving(listed(list(map(str, self.leaves)))))
+        outputs = [moves_text(str(path), value) for path, _, value in self.sets]
+        outputs += [stays_text(str(path), value) for path, _, value in self.leaves]
+        if outputs:
+            changes.append(self._leaving(", ".join(outputs)))
         if self.forgets:
             changes.append(f"start afresh under its new name, and forget {self.forgets}")
         return f"{self.entry}: the {self.sort} “{self.name}” will {', and '.join(changes)}"
@@ -129,20 +148,6 @@ class Consequences(NamedTuple):
 
     affected: list[Affected]
     following: dict[Path, Any]
-
-
-def stays_text(name: str, value: Any) -> str:
-    """Say that an output keeps a value."""
-    if isinstance(value, bool):
-        return f"{name} stays {'on' if value else 'off'}"
-    return f"{name} stays at {shown(value)}"
-
-
-async def is_still(kv: Client, path: Path, value: Any) -> bool:
-    """Return False if an output that was switched on or off is known to have been switched back."""
-    with suppress(KvError):
-        return not isinstance(value, bool) or await value_at(kv, path) is not (not value)
-    return True
 
 
 async def read_surroundings(kv: Client, edit: Edit | None = None) -> dict[Path, Any]:
@@ -161,27 +166,41 @@ async def read_surroundings(kv: Client, edit: Edit | None = None) -> dict[Path, 
 
 
 async def _may_abandon(kv: Client, edit: Edit) -> bool:
-    """Return True if an edit concerns a trial, or a rule that is active or in the middle of a run."""
+    """Return True if an edit concerns a trial, a timer, or a rule that answers for an output."""
     if any(path.is_below(TRIAL) for path in edit.written):
         return True
     tops = [STATES / path[len(_RULES) :] for path in edit.written if path.is_below(_RULES)]
     states = (await _visible_below(kv, tops)).values()
-    return any(isinstance(state, dict) and (state.get("active") or "footprint" in state) for state in states)
+    return any(isinstance(state, dict) and any(map(state.get, _AT_WORK)) for state in states)
 
 
 async def still_affected(kv: Client, affected: Iterable[Affected]) -> list[Affected]:
-    """Leave out the outputs that have been switched back already."""
+    """Read the outputs that lose their owners, and keep those that will move or stay without one."""
     checked = []
     for user in affected:
         leaves = [await _as_it_stays(kv, output) for output in user.leaves]
-        checked.append(user._replace(leaves=tuple(filter(None, leaves))))
+        checked.append(await _judged(kv, user._replace(leaves=tuple(filter(None, leaves)))))
     return [user for user in checked if user.is_changed]
 
 
+async def _judged(kv: Client, user: Affected) -> Affected:
+    """Replace the partings of an entry by their results, as far as the user may read them."""
+    outputs = {unjudged.parting.output: unjudged for unjudged in user.partings}
+    partings = [unjudged.parting for unjudged in user.partings]
+    leaves = list(user.leaves)
+    sets = []
+    with suppress(Refused):
+        for (parting, verdict, value), state in await read_fates(kv, partings, lambda path: outputs[path].point):
+            output = Unowned(parting.output, outputs[parting.output].name, value)
+            if verdict is Verdict.STAYS:
+                leaves.append(output)
+            elif verdict is Verdict.MOVES and (state.reading is None or state.reading.value != value):
+                sets.append(output)
+    return user._replace(leaves=tuple(leaves), sets=tuple(sets), partings=())
+
+
 async def _as_it_stays(kv: Client, output: Unowned) -> Unowned | None:
-    """Return an output with the value that it keeps, or None if that needs no warning."""
-    if not isinstance(output.value, Unread):
-        return output if await is_still(kv, output.path, output.value) else None
+    """Return an output that loses its driver with the value that it keeps, or None if that needs no warning."""
     with suppress(Refused):
         state = await kv.point(output.path)
         value = None if state.reading is None else state.reading.value

@@ -37,11 +37,13 @@ from kvnode.data.errors import acknowledgement_of
 from kvnode.data.subtrees import SOURCES
 from kvnode.model.hosts import CLAIMS, run_of
 from kvnode.model.quality import CARRIED_OVER, AgentStatus, Verdict, covering, down_value
-from kvnode.model.sources import STATUS, Computed, Quality, state_of
+from kvnode.model.sources import MATCHES, STATUS, Computed, Quality, state_of
 
 log = logging.getLogger(__name__)
 
 RETRY_S: Final = 1.0
+_KEPT_FACTS: Final = ("effects", MATCHES)
+"""The fields of the earlier run's status that count until there is a plan. Nodes judge scenes by the effects."""
 
 
 class Reporter(Report):
@@ -102,8 +104,8 @@ class Reporter(Report):
                 self.doubt(source.config, Quality.UNKNOWN, reason)
         status = await visible(self._kv, self._status_path)
         state = None if status is None else state_of(status.value, self._wall())
-        if status is not None and isinstance(status.value, dict):  # nodes judge scenes by these until there is a plan
-            self.tell_facts({"effects": status.value.get("effects")})
+        if status is not None and isinstance(status.value, dict):
+            self.tell_facts({key: status.value.get(key) for key in _KEPT_FACTS})
         self._earlier_status = None if status is None else AgentStatus.from_value(status.value)
         self.last_seen = None if status is None else status.time
         self.last_seen_running = self.last_seen if state != "stopped" else None

@@ -222,10 +222,12 @@ def on_do(state: State, last_wants: Mapping[Path, Want]) -> None:
 
 
 def on_retired(state: State, outputs: Iterable[Path]) -> None:
-    """Let a rule that has been ended at these outputs bid there again, should it come back."""
+    """Let a rule that has been ended at these outputs bid there again, should it come back. A timer awaits its time."""
     for path in state.wants.keys() & outputs:
         want = state.wants[path]
-        if not want.is_hold:
+        if path in state.endings and state.endings[path].is_timed:
+            del state.wants[path]
+        elif not want.is_hold:
             is_scheduled = want.is_scheduled or not state.active  # so that it can wait
             state.wants[path] = replace(want, is_waiting=True, postponed=None, is_scheduled=is_scheduled)
 

@@ -20,7 +20,7 @@ def before_do(running: Running, base_value: BaseValue, enforced: Container[Path]
     An output that a run in progress has yet to restore keeps its note.
     """
     rule = running.rule
-    unrestored = restored_by(running.run.steps)
+    unrestored = restored_by(running.run.steps).union(running.state.deferred)
     if rule.is_state and rule.moves_doors:  # a lost sensor ends the rule, but restores no door
         unrestored |= {path for path, want in running.state.wants.items() if not want.is_restored}
     values = {path: value for path, value in running.state.restore_values.items() if path in unrestored}

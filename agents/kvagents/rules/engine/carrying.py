@@ -28,6 +28,7 @@ def fit(running: Running, fingerprint: Fingerprint, facts: Facts, now: datetime)
     """Fit a state to the rule's present text, which has this fingerprint."""
     former = running.state.fingerprint
     running.state.fingerprint = fingerprint
+    running.activation.on_start()
     if former is None:
         footprints.derive(running)
     elif former.meaning != fingerprint.meaning:
@@ -44,6 +45,7 @@ def across_trial(running: Running) -> None:
     bids.across_trial(running.rule, running.state)
     debts.cancel_all(running.state)
     footprints.forget_undone(running)
+    footprints.take_deferred(running)
     edges.rename_marks(running)
     if not running.rule.is_state:
         stop_repeating(running)

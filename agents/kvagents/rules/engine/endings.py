@@ -1,21 +1,25 @@
 """Works out which rules go on under a new configuration, and how the others end. Pure.
 
-The running agent and all that warn of an edit beforehand ask here, so they agree.
+The running agent and all that warn of an edit beforehand ask here, so they agree. Which ends start nothing is
+decided in :mod:`kvagents.framework.toolbox.partings`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from functools import partial
-from typing import Any
+from datetime import datetime
+from functools import cached_property, partial
+from typing import Any, Final
 
 from kvagents.framework import Config
+from kvagents.framework.toolbox.partings import Describe, Parting, Way, last_value, without_idle_parts
 from kvagents.rules.model.fingerprint import Fingerprint, successors
 from kvagents.rules.model.footprint import Setting
-from kvagents.rules.model.state import State, state_of
+from kvagents.rules.model.state import Life, State, state_of
 from kvagents.rules.parsing.language import is_rule
-from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.parsing.rule import RULES, Rule, author_of
 from kvnode.core.path import Path
 from kvnode.model.trial import TRIED
 
@@ -48,57 +52,144 @@ def _fingerprint_in(entry: Mapping[str, Any]) -> Fingerprint:
     return Fingerprint.of_commands(entry.get("sets", ()))
 
 
-def ends_of(state: State) -> dict[Path, Setting]:
-    """Return the outputs that a rule must still set if it is deleted, disabled or broken, each with its `end`."""
+def parting_of(rule: Path, state: State, output: Path, setting: Setting) -> Parting:
+    """Describe how the rule at a path would let go of an output."""
+    end = setting.end
+    if setting.is_borrowed and end is not None:
+        end = state.restore_values.get(output, end)
+    elif end and state.is_replaced(output):
+        end = None  # a lower brightness would light the lamp that another rule has switched off
+    way = Way.UNDOES if setting.is_undo else Way.ENDS
+    if setting.protects:
+        way = Way.PROTECTS
+    elif setting.needs_owner:
+        way = Way.RUNS
+    is_unfinished = (setting.is_temporary or setting.value is True) and setting.value != setting.end
+    is_held = way in (Way.PROTECTS, Way.RUNS) and state.active
+    return Parting(
+        output,
+        setting.value,
+        end,
+        authors=(author_of(rule), *filter(None, [state.holder]), *state.former_authors),
+        way=way,
+        command=setting.command,
+        is_current=output in state.footprint or setting.is_dropped or setting.value is None,
+        is_named=(is_unfinished or is_held) and not state.has_withheld(output),
+    )
+
+
+def partings_of(rule: Path, state: State) -> list[Parting]:
+    """Return the partings of the rule at a path from all its outputs."""
+    settings = {output: setting for output, setting in state.settings.items() if not setting.command.is_below(TRIED)}
+    partings = [parting_of(rule, state, output, setting) for output, setting in settings.items()]
+    if state.fingerprint is None and state.active and not settings:  # of release 0.7
+        wanted = {output: want.value for output, want in state.wants.items() if want.value}
+        partings += [Parting(output, value, None, (author_of(rule),)) for output, value in wanted.items()]
+    return partings
+
+
+def ends_of(state: State, describe: Describe) -> dict[Path, Setting]:
+    """Return the outputs that a rule still sets if it is deleted, disabled or broken, each with that `end`."""
+    settings = state.settings
     ends = {}
-    for path, setting in (state.footprint | state.endings).items():
-        if setting.end is None or setting.protects or setting.command.is_below(TRIED):
-            continue
-        end = state.restore_values.get(path) if setting.is_borrowed else setting.end
-        if end is not None and end != setting.value:
-            ends[path] = replace(setting, end=end)
+    for parting in without_idle_parts(partings_of(RULES, state), describe):
+        if parting.output in settings and (end := last_value(parting, describe(parting.output))) is not None:
+            ends[parting.output] = replace(settings[parting.output], end=end)
     return ends
 
 
-def left_on(
-    stored: StoredStates, paths: Mapping[Path, Path], rules: Mapping[Path, Rule]
-) -> dict[Path, dict[Path, Any]]:
-    """Return the outputs that nothing will set back, with their values, by the former paths of their rules.
+def states_in(stored: StoredStates) -> dict[Path, State]:
+    """Read stored states. A damaged one counts as that of a new rule."""
+    return {path: State.from_value(entry) or State() for path, entry in stored.items()}
 
-    `paths` is the result of :func:`next_paths`, and `rules` are those that will run.
+
+class Outlook:
+    """The outputs that rules with these `states` let go of, if only `rules` run.
+
+    `paths` is the result of :func:`next_paths`.
     """
-    states = {path: state for path, entry in stored.items() if (state := State.from_value(entry)) is not None}
-    heirs = {old: rules[new] for old, new in paths.items() if new in rules and not rules[new].is_on_trial}
-    owned: set[Path] = set()
-    for path, state in states.items():
-        if path in heirs:
-            owned |= _still_owned(state, heirs[path])
-    result = {}
-    for path, state in states.items():
-        values = _unfinished(state, goes_on=path in heirs, is_on_trial=paths.get(path) in rules and path not in heirs)
-        if unowned := {output: value for output, value in values if output not in owned}:
-            result[path] = unowned
-    return result
+
+    def __init__(
+        self, states: Mapping[Path, State], paths: Mapping[Path, Path], rules: Mapping[Path, Rule], now: datetime
+    ) -> None:
+        self._states: Final = states
+        self._paths: Final = paths
+        self._rules: Final = rules
+        self._now: Final = now
+        self._answered: Final[defaultdict[Path, list[tuple[Path, State]]]] = defaultdict(list)
+        """The rules that go on answering for each output."""
+        for path, state in states.items():
+            rule = self._next_text(path)
+            if rule is not None and self._is_at_work(rule) and (outputs := state.settings.keys()):
+                for output in outputs & {write.path for write in rule.writes}:
+                    self._answered[output].append((path, state))
+
+    def _next_text(self, path: Path) -> Rule | None:
+        return self._rules.get(self._paths[path]) if path in self._paths else None
+
+    def _is_at_work(self, rule: Rule) -> bool:
+        return not rule.is_on_trial and not rule.is_paused(self._now)
+
+    def partings(self) -> dict[Path, list[Parting]]:
+        """Return the partings of each rule that has any, by its former path."""
+        partings = {path: self.beside_others(self._of_rule(path, state), path) for path, state in self._states.items()}
+        return {path: own for path, own in partings.items() if own}
+
+    def beside_others(self, partings: Iterable[Parting], rule: Path | None = None) -> list[Parting]:
+        """Leave out the outputs that another active rule takes over, and name none that another rule answers for."""
+        remaining = []
+        for parting in partings:
+            others = [state for path, state in self._answered.get(parting.output, ()) if path != rule]
+            is_wanted = any(state.active and parting.output in state.footprint for state in others)
+            if is_wanted and parting.way not in (Way.PROTECTS, Way.RUNS):
+                continue
+            is_owned = parting.way is not Way.PROTECTS and self.has_owner(parting.output, parting.value, rule)
+            remaining.append(parting._replace(is_named=False) if is_owned else parting)
+        return remaining
+
+    def has_owner(self, output: Path, value: Any, besides: Path | None = None) -> bool:
+        """Return True if a rule will go on answering for an output that is at `value`."""
+        others = (state for path, state in self._answered.get(output, ()) if path != besides)
+        return any(output in state.footprint or state.settings[output].value == value for state in others)
+
+    def _of_rule(self, path: Path, state: State) -> Iterator[Parting]:
+        rule = self._next_text(path)
+        if rule is None and state.life is Life.ENDED:
+            return
+        outputs = set() if rule is None else {write.path for write in rule.writes}
+        for parting in partings_of(path, state):
+            if rule is None:
+                is_from_before_upgrade = state.life is None and path in self._paths
+                yield _unmoved(parting) if is_from_before_upgrade else parting
+            elif rule.is_on_trial:  # a trial only undoes a run, and leaves the rest to the old controller
+                if parting.way not in (Way.UNDOES, Way.RUNS):
+                    yield _unmoved(parting)
+            elif parting.output not in outputs:
+                if parting.value is not None:
+                    yield parting
+            elif (kept := self._of_kept_output(rule, state, parting)) is not None:
+                yield kept
+
+    def _of_kept_output(self, rule: Rule, state: State, parting: Parting) -> Parting | None:
+        """Return the parting from an output that a rule still sets, if a pause or a missing timer takes its end."""
+        ending = state.endings.get(parting.output)
+        if ending is not None and ending.is_timed:
+            if ending.end is None:
+                return None
+            timers = [timer for timer in self._timers if timer.times_out(ending.device)]
+            if not timers:
+                return parting
+            return None if any(map(self._is_at_work, timers)) else _unmoved(parting)
+        if not rule.is_paused(self._now):
+            return None
+        if parting.way in (Way.PROTECTS, Way.RUNS):
+            return parting if state.active else None
+        return parting._replace(way=Way.PAUSES) if ending is not None and ending.value is True else None
+
+    @cached_property
+    def _timers(self) -> list[Rule]:
+        return [rule for rule in self._rules.values() if rule.is_timer]
 
 
-def _still_owned(state: State, rule: Rule) -> set[Path]:
-    return state.footprint.keys() & {write.path for write in rule.writes}
-
-
-def _unfinished(state: State, *, goes_on: bool, is_on_trial: bool) -> Iterable[tuple[Path, Any]]:
-    """Yield what no end sets back: a door, a protected device, and what the rule would never have switched off.
-
-    A trial only undoes a run, and leaves the rest to the old controller.
-    """
-    if state.fingerprint is None and state.active and not goes_on:  # of release 0.7
-        yield from ((path, want.value) for path, want in state.wants.items() if want.value)
-    for path in state.footprint:
-        setting = state.endings.get(path) or state.footprint[path]
-        if setting.needs_owner or setting.command.is_below(TRIED) or state.has_withheld(path):
-            continue
-        is_undone = setting.command in state.undo_values or setting.value == setting.end
-        is_ended = setting.end is not None and (is_undone or not is_on_trial)
-        is_running = setting.is_temporary or setting.value is True
-        is_protected = setting.protects and state.active
-        if is_protected or (is_running and not is_ended):
-            yield path, setting.value
+def _unmoved(parting: Parting) -> Parting:
+    return parting._replace(way=Way.PROTECTS if parting.way in (Way.PROTECTS, Way.RUNS) else Way.STAYS)

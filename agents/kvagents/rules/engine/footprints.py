@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from kvagents.framework import is_number
+from kvagents.framework.toolbox.partings import starts_nothing
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.branches import certain_steps
@@ -40,13 +41,27 @@ def on_undo(running: Running, path: Path, value: Any) -> None:
         running.state.footprint[path].value = value
 
 
-def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], now: datetime) -> None:
+def on_deferred(running: Running, write: Write, value: Any, end: Any) -> None:
+    """Record that an output stays at `value`, because ``else`` may not give it `end` during a pause."""
+    running.state.deferred[write.path] = _ending(running, write, value, end)
+
+
+def take_deferred(running: Running) -> dict[Path, Setting]:
+    """Remove and return the settings that have waited for the end of a pause."""
+    deferred = running.state.deferred
+    running.state.deferred = {}
+    return deferred
+
+
+def note_ends(running: Running, facts: Facts, outputs: Outputs, end_of: Callable[[Write], Any], now: datetime) -> None:
     """Record the value with which a later step or ``else`` would end each setting."""
     rule = running.rule
     state = running.state
     if not running.is_in_force:
         state.footprint = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
-    state.endings = _regulated_endings(running) if rule.regulated else {}
+    state.endings = _switched_on(running, outputs) if (rule.cycled or rule.is_timer) and not state.active else {}
+    if state.delay_began_at is not None and not state.active:
+        state.endings |= {write.path: _ending(running, write, None, write.value) for write in rule.off_delays}
     if not state.active and not running.run.steps and not state.footprint:
         return
     later = last_writes(running.run.steps)
@@ -60,6 +75,7 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
         write = later.get(path)
         setting.is_temporary = write is not None
         setting.is_borrowed = write is not None and isinstance(write.value, Earlier)
+        setting.is_undo = setting.command in state.undo_values
         setting.end = None if write is None else end_of(write)
     for path in later.keys() - state.footprint.keys() - state.endings.keys():
         write = later[path]
@@ -69,22 +85,49 @@ def note_ends(running: Running, facts: Facts, end_of: Callable[[Write], Any], no
             state.endings[path] = _ending(running, write, None, end)
 
 
-def _regulated_endings(running: Running) -> dict[Path, Setting]:
-    """Return "off" for all that a thermostat or a week regulates. A run that sets nothing changes nothing here."""
-    regulated = running.rule.regulated
-    endings = {path: setting for path, setting in running.state.endings.items() if path in regulated}
-    for write in running.rule.writes:
-        want = running.state.wants.get(write.path)
-        if write.path in regulated and want is not None:
-            if isinstance(want.value, bool):
-                endings[write.path] = _ending(running, write, want.value, False)
-            else:
-                endings.pop(write.path, None)
-    return endings
+def _switched_on(running: Running, outputs: Outputs) -> dict[Path, Setting]:
+    """Return what a rule has switched on, outside of any run. A run that sets nothing changes nothing here.
+
+    Only a week or a timer gives such a value an end. For any other rule, "on" may be the normal state, as of a freezer.
+    """
+    rule = running.rule
+    state = running.state
+    in_progress = last_writes(running.run.steps)
+    settings = {}
+    for write in rule.writes:
+        is_mid_run = write.path in in_progress and write.path in state.footprint
+        if is_mid_run or not (write.path in rule.cycled or rule.is_timer):
+            continue
+        before = state.endings.get(write.path)
+        want = state.wants.get(write.path)
+        value = want.value if want is not None else before and before.value
+        off = _off_value(write, value) if rule.is_timer or value is True else None
+        if off is None:
+            continue
+        is_same_run = before is not None and (want is None or before.time >= state.runs[0].time)
+        if before is not None and before.is_timed and rule.is_timer and is_same_run:
+            settings[write.path] = before  # the timer that would end it may have left just now
+            continue
+        is_timed_out = rule.is_timer and any(
+            other.rule.times_out(write.device) for other in outputs.writers(write.device)
+        )
+        settings[write.path] = _ending(running, write, value, off if is_timed_out or rule.follows_week else None)
+        settings[write.path].is_timed = rule.is_timer
+    return settings
+
+
+def _off_value(write: Write, value: Any) -> Any:
+    """Return the value that switches off what `value` has switched on, or None if it has done no such thing."""
+    if not write.switches_on(value):
+        return None
+    if value is True:
+        return False
+    return 0 if is_number(value) and write.profile.name != "colour_temp" else None
 
 
 def _ending(running: Running, write: Write, value: Any, end: Any) -> Setting:
-    began = running.state.runs[0].time if running.state.runs else running.state.since
+    state = running.state
+    began = state.runs[0].time if state.runs else state.since or state.delay_began_at
     assert began is not None
     is_borrowed = isinstance(write.value, Earlier)
     return Setting(write.command, write.device, value, began, "", is_temporary=True, end=end, is_borrowed=is_borrowed)
@@ -97,7 +140,7 @@ def on_retired(state: State, ends: Mapping[Path, Setting]) -> None:
         state.footprint[path].value = state.footprint[path].end = ends[path].end
 
 
-def add_rest_marks(running: Running, act: Act) -> None:
+def add_rest_marks(running: Running, act: Act, facts: Facts) -> None:
     """Tell the devices' agents how to end these writes, where ``holds.rest_after`` would conclude otherwise.
 
     All writes get the same mark, or a step would fall apart into several batches. One that is too long is left out.
@@ -105,7 +148,7 @@ def add_rest_marks(running: Running, act: Act) -> None:
     rests = {}
     for write in running.rule.writes:
         if write.command in act.authors and write.command != write.path and not write.is_action:
-            rests[write.command] = _rest(running, write, act.writes[write.command])
+            rests[write.command] = _rest(running, write, act.writes[write.command], facts)
     named = {command: rest for command, rest in rests.items() if rest is not None}
     if not named:
         return
@@ -116,7 +159,7 @@ def add_rest_marks(running: Running, act: Act) -> None:
         act.authors = authors
 
 
-def _rest(running: Running, write: Write, value: Any) -> Any:
+def _rest(running: Running, write: Write, value: Any, facts: Facts) -> Any:
     setting = running.state.footprint.get(write.path)
     if write.switches_on(value) and _gives_back(running, write):
         return value
@@ -124,7 +167,7 @@ def _rest(running: Running, write: Write, value: Any) -> Any:
         return None
     if not (is_number(setting.end) and is_number(value)):
         return "off" if setting.end == "off" else None
-    return setting.end if setting.is_borrowed or setting.end < value else None
+    return setting.end if setting.is_undo or starts_nothing(facts.describe(write.path), value, setting.end) else None
 
 
 def _gives_back(running: Running, write: Write) -> bool:
@@ -132,8 +175,7 @@ def _gives_back(running: Running, write: Write) -> bool:
     want = running.state.wants.get(write.path)
     if want is not None and want.is_restored:
         return True
-    has_ended = running.rule.is_state and not running.state.active and not running.run.steps
-    return has_ended and write.path not in running.rule.regulated
+    return running.rule.is_state and not running.state.active and not running.run.steps
 
 
 def note_undoing(running: Running, outputs: Outputs, now: datetime) -> None:
@@ -166,20 +208,31 @@ def keep_sources(running: Running, sources: Mapping[Path, str]) -> None:
         running.state.footprint[path].source = source
 
 
-def on_resume(running: Running) -> None:
+def on_resume(running: Running, now: datetime) -> None:
     """Give up the outputs of a lapsed rule that have an end, since the delayed steps of its ``else`` are not stored."""
     if running.state.lapsed:
         for setting in running.state.footprint.values():
-            setting.is_dropped |= setting.end is not None
+            if setting.end is not None and not setting.is_dropped:
+                setting.is_dropped = True
+                setting.is_undo = not running.paused_until(now)  # a lost sensor may switch on, unlike an edit
 
 
 def on_edit(running: Running, kept: Container[Path], facts: Facts) -> None:
-    """Give up all outputs but the `kept` ones."""
-    for path, setting in running.state.footprint.items():
+    """Give up all outputs but the `kept` ones, and those that the rule has switched on and still sets."""
+    state = running.state
+    still_set = {write.path for write in running.rule.writes}
+    deferred = {write.path for write in running.rule.else_writes}
+    for settings, outputs in ((state.endings, still_set), (state.deferred, deferred)):
+        for path in settings.keys() - outputs:
+            if (setting := settings.pop(path)).value is not None:
+                state.footprint[path] = setting
+    for path, setting in state.footprint.items():
         if path not in kept:
             setting.is_dropped = True
-            if running.state.has_withheld(path) and facts[path].value != setting.value:
-                setting.is_temporary = False  # the door has not moved, so nobody has to move it back
+            if state.has_withheld(path) and facts[path].value != setting.value:
+                setting.value = None  # the door has not moved, so nobody has to move it back
+            if state.is_replaced(path) and setting.end and not setting.is_borrowed:
+                setting.end = None
 
 
 def take_dropped(running: Running) -> dict[Path, Setting]:
@@ -195,8 +248,11 @@ def take_dropped(running: Running) -> dict[Path, Setting]:
 
 def follow_declarations(running: Running) -> None:
     """Use the present command path of each output, which its agent may have declared since the run began."""
+    state = running.state
     for write in running.rule.writes:
-        if (setting := running.state.footprint.get(write.path)) is not None:
+        for ending in filter(None, (state.endings.get(write.path), state.deferred.get(write.path))):
+            ending.command = write.command
+        if (setting := state.footprint.get(write.path)) is not None:
             setting.command = write.command
             setting.device = write.device
             setting.needs_owner = Setting.of(running.rule, write, setting.value, setting.time).needs_owner

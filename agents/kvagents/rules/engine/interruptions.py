@@ -19,10 +19,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.framework import shown
+from kvagents.framework.toolbox.partings import Parting, last_value, without_idle_parts
 from kvagents.rules.arbitration import bids, borrowing
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import footprints
+from kvagents.rules.engine.endings import parting_of
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.meetings import question_of
 from kvagents.rules.engine.steps import Steps
@@ -53,7 +54,7 @@ class Interruptions:
 
     def resume(self, running: Running, question: Path | None, now: datetime) -> None:
         """Take up the stored run of a rule. If the run cannot go on, withdraw the run's `question`."""
-        footprints.on_resume(running)
+        footprints.on_resume(running, now)
         self.report_lost_time(running, now)
         self._resume(running, now)
         self._steps.note_ends(running, now)
@@ -167,16 +168,19 @@ class Interruptions:
             borrowing.before_catching_up(running, lambda write: self._outputs.base_value(running, write, now))
         return dropped
 
-    def release(self, running: Running, dropped: Dropped, now: datetime) -> None:
-        """Give the dropped outputs their end values, and report an output without an end value."""
-        for path, setting in dropped.items():
-            if path in running.state.wants:
-                continue  # a run has set it just now
-            self._outputs.release(running, path, setting, now)
-            is_part = any(other.device == setting.device and other.end is not None for other in dropped.values())
-            if setting.is_temporary and setting.end is None and not is_part:
-                what = f"{path} stays at {shown(setting.value)}"
-                running.status.report(NOT_MOVED, f"{what}: an edit has taken it from the rule, so set it yourself")
+    def release(self, running: Running, dropped: Dropped, now: datetime) -> list[Parting]:
+        """Give the dropped outputs the ends that start nothing, and return the partings from the others."""
+        state = running.state
+        describe = self._facts.describe
+        unset = dropped.keys() - state.wants.keys()  # a run may have set one just now
+        partings = [parting_of(running.rule.path, state, path, dropped[path]) for path in dropped if path in unset]
+        staying = []
+        for parting in without_idle_parts(partings, describe):
+            end = last_value(parting, describe(parting.output))
+            self._outputs.release(running, parting.output, replace(dropped[parting.output], end=end), now)
+            if end is None:
+                staying.append(parting)
+        return staying
 
     def catch_up(self, running: Running, now: datetime) -> None:
         """Set the values that an interruption has undone or an edit has changed, once the rule is known to go on."""

@@ -43,6 +43,11 @@ def steps_held_over(running: Running) -> list[Step]:
     return _only(running.rule.otherwise, lambda act: _waits_for_inputs(running.state, act))
 
 
+def messages_of_else(running: Running) -> list[Step]:
+    """Return ``else`` without its writes."""
+    return _only(running.rule.otherwise, lambda act: isinstance(act, Send))
+
+
 def steps_at_return(
     running: Running, interrupted: PendingSteps | None, given_up: set[Path], now: datetime
 ) -> Resumption:

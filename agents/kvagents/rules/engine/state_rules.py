@@ -22,11 +22,13 @@ from typing import Final
 from kvagents.rules.arbitration import debts
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import delays, footprints, lapses
+from kvagents.rules.engine.branches import certain_steps
 from kvagents.rules.engine.loop_guard import LoopGuard
 from kvagents.rules.engine.repeats import Repeats, stop_repeating
 from kvagents.rules.engine.steps import Steps
-from kvagents.rules.model.current_run import QUESTION, UNKNOWN_AGE
+from kvagents.rules.model.current_run import QUESTION, UNKNOWN_AGE, last_writes
 from kvagents.rules.model.facts import Facts, Undecided, Unknown
+from kvagents.rules.model.footprint import is_level
 from kvagents.rules.model.gaps import Gaps
 from kvagents.rules.model.reasons import Because
 from kvagents.rules.model.running import Running
@@ -70,6 +72,8 @@ class StateRules:
         state = running.state
         running.status.on_inputs_known(self._lacking_inputs(running, now))
         running.activation.on_result(wanted, now)
+        if running.activation.take_lifted() and state.active and not wanted:
+            self.set_active(running, False, running.status.reason, now, lapses.messages_of_else(running))
         if state.lapsed:
             self._on_inputs_back(running, wanted, now)
         if wanted == state.active:
@@ -86,6 +90,18 @@ class StateRules:
             late_by = delays.end(running, CONDITION, ends_at, now)
             why = running.status.cause if wanted else running.status.reason
             self.set_active(running, wanted, why, now, late_by=late_by)
+
+    def make_up(self, running: Running, now: datetime) -> None:
+        """Set the devices that ``else`` has had to leave in a pause, once the rule is known to have ended."""
+        state = running.state
+        if state.lapsed or state.delay_began_at or running.status.is_in_doubt or running.run.steps:
+            return
+        devices = {setting.device for setting in footprints.take_deferred(running).values()}
+        last = last_writes(certain_steps(running.rule, running.rule.otherwise, {}, self._facts, now)).values()
+        writes = tuple(write for write in last if write.device in devices and is_level(running.rule, write))
+        self._steps.start(
+            running, "else", running.status.reason, now, {}, only=[Step(acts=writes)], late_by=UNKNOWN_AGE
+        )
 
     def _end_of_delay(self, running: Running, wanted: bool, now: datetime) -> datetime:
         """Return the end of ``for`` or ``linger``, and start the delay if need be."""
@@ -129,6 +145,7 @@ class StateRules:
             if not running.was_away:
                 running.status.resolve(MISSED)
             self._steps.remember(running, now)
+            footprints.take_deferred(running)
             self._repeats.begin(running, now, {})
         elif not state.lapsed:
             self._outputs.end(running, running.rule.devices)

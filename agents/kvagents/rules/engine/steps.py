@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
@@ -60,7 +61,7 @@ class Steps:
             is_repeatable = rule.is_idempotent and not rule.moves_doors
             act.may_precede_state = is_repeatable and is_sole_writer and are_wishes
             self._facts.own_writes.share(rule, act.writes, now)
-            footprints.add_rest_marks(running, act)
+            footprints.add_rest_marks(running, act, self._facts)
         return list(acts.values())
 
     def start(
@@ -232,4 +233,5 @@ class Steps:
 
     def note_ends(self, running: Running, now: datetime) -> None:
         """Record in the footprint what the rule has yet to do at each output."""
-        footprints.note_ends(running, self._facts, lambda write: self._executor.end_of(running, write, now), now)
+        end_of = partial(self._executor.end_of, running, now=now)
+        footprints.note_ends(running, self._facts, self._outputs, end_of, now)

@@ -16,7 +16,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from kvagents.rules.model.state import PendingSteps, State
+from kvagents.rules.model.state import Life, PendingSteps, State
 from kvagents.rules.parsing.rule import Rule
 
 
@@ -26,6 +26,16 @@ class Activation:
 
     _rule: Rule
     _state: State
+
+    def on_start(self) -> None:
+        """Note that the rule runs, and so must let go of its outputs if it is taken away."""
+        self._state.life = Life.RUNS
+
+    def take_lifted(self) -> bool:
+        """Return True once after the holds of a safety rule have been lifted."""
+        was_lifted = self._state.is_lifted
+        self._state.is_lifted = False
+        return was_lifted
 
     def on_result(self, holds: bool, now: datetime) -> None:
         """Take the condition's result. A result that agrees with the rule cancels ``for`` or ``linger``."""
@@ -85,6 +95,16 @@ class Activation:
         was_waiting_there = other.delay_began_at is not None and other.delay_began_at < started
         if was_waiting_there and other.since == self._state.since:
             self._state.delay_began_at = other.delay_began_at
+
+
+def on_lifted(state: State) -> None:
+    """Note that a pause or ``enabled: false`` has lifted the holds of a safety rule."""
+    state.is_lifted = state.active
+
+
+def on_retired(state: State) -> None:
+    """Note that a rule which no longer runs has let go of its outputs."""
+    state.life = Life.ENDED
 
 
 def on_rename(state: State, former_author: str) -> None:

@@ -12,14 +12,20 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final, NamedTuple, Self
 
-from kvagents.framework.planning.expression import Expression
 from kvagents.rules.checking.meaning import value_text
 from kvagents.rules.checking.returns import needs_owner
 from kvagents.rules.model.stored import Correction, as_time
 from kvagents.rules.parsing.rule import Rule, Write
 from kvnode.core.path import Path
 
-_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_borrowed", "dropped": "is_dropped", "runs": "needs_owner"}
+_FLAGS: Final = {
+    "temporary": "is_temporary",
+    "borrowed": "is_borrowed",
+    "dropped": "is_dropped",
+    "runs": "needs_owner",
+    "undoes": "is_undo",
+    "timed": "is_timed",
+}
 _HOLD: Final = "hold "
 
 
@@ -52,6 +58,10 @@ class Setting:
     """True once the rule has given the output up, until the output has got its end."""
     needs_owner: bool = False
     """True for a safety hold that runs a device, and so must not outlast its rule."""
+    is_undo: bool = False
+    """True if the `end` undoes a sequence that is in progress, and so may even switch on."""
+    is_timed: bool = False
+    """True for a value that a timer has switched on."""
 
     @classmethod
     def of(cls, rule: Rule, write: Write, value: Any, time: datetime) -> Self:
@@ -106,5 +116,4 @@ def is_level(rule: Rule, write: Write) -> bool:
     """Return True if an action may be carried out late or twice, unlike a press, a toggle or a door's value."""
     if write.is_action or write.dimming is not None or write.profile.needs_cause(write.value):
         return False
-    names = write.value.used if isinstance(write.value, Expression) else ()
-    return all(rule.inputs.get(name) != write.path for name in names)
+    return not rule.toggles(write)

@@ -15,7 +15,8 @@ from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.rule import Aggregate, Rule
 from kvnode.core.path import Path
 
-_BY_PATH: Final = ("wants", "finish", "earlier", "heard", "owed", "footprint", "endings", "seen_at", "past")
+_SETTINGS: Final = ("footprint", "endings", "deferred")
+_BY_PATH: Final = ("wants", "finish", "earlier", "heard", "owed", *_SETTINGS, "seen_at", "past")
 _BY_CONDITION: Final = ("edges", "undecided", "unseen")
 _OF_RUNS: Final = ("wrote", "sent", "held")
 
@@ -57,7 +58,7 @@ class Renamed(NamedTuple):
             entry["shut"] = [self._text(door) for door in entry["shut"]]
         if "runs" in entry:
             entry["runs"] = [self._with_keys(run, _OF_RUNS) for run in entry["runs"]]
-        for settings in (entry.get("footprint", {}), entry.get("endings", {})):
+        for settings in (entry.get(name, {}) for name in _SETTINGS):
             for output, setting in settings.items():
                 settings[output] = setting | {name: self._text(setting[name]) for name in ("command", "device")}
         return entry

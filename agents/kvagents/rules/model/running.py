@@ -104,6 +104,8 @@ class Running:
         # Changed by the methods below.
         self.phase = Phase.STARTING
         self.was_paused = False
+        self.is_edited_out = False
+        """True while a rule with ``alone`` ends because of an edit."""
         self._wake_at: datetime | None = None
         """The time of the next evaluation, if no input changes and no step is due before."""
         self.unsure_until: datetime | None = former.unsure_until if former else None
@@ -161,6 +163,10 @@ class Running:
         self.status.note(reason=PAUSED)
         self.marks.handle_times(now)
         self.marks.forget_slots()
+
+    def on_edited_out(self) -> None:
+        """Note that the rule is about to end, only to begin again with another text."""
+        self.is_edited_out = True
 
     def begin_evaluation(self) -> None:
         """Forget the timers, since each evaluation sets them anew."""

@@ -263,6 +263,13 @@ def answer_input(action: str, by: str, via: str, time: datetime) -> dict[str, An
     return {"of": via, "value": action, "time": time, "author": by, "is_answer": True}
 
 
+class Life(StrEnum):
+    """Says whether a rule that no longer runs has let go of its outputs. The states of release 2.0 do not say."""
+
+    RUNS = "runs"
+    ENDED = "ended"
+
+
 class LastTrigger(NamedTuple):
     """A value that has triggered a rule, and the time."""
 
@@ -317,6 +324,7 @@ _DEBTS: Final = by_path(Form(Debt.entry, Debt.from_entry))
 _SETTINGS: Final = by_path(Form(Setting.entry, Setting.from_entry))
 _FINGERPRINT: Final = Form(Fingerprint._asdict, Fingerprint.from_entry)
 _TEXT: Final = Form(str, str)
+_LIFE: Final = Form(str, Life)
 _TRIGGERS: Final = by_path(Form(LastTrigger._asdict, lambda entry: LastTrigger(entry["value"], as_time(entry["time"]))))
 _TIMES: Final = Form(dict, lambda entries: {str(key): as_time(time) for key, time in entries.items()})
 _SECONDS: Final = Form(dict, lambda entries: {str(key): float(seconds) for key, seconds in entries.items()})
@@ -342,6 +350,9 @@ class State:
     """The steps that were left at the lapse. Invariant: set only while the rule is lapsed."""
     holder: str = field(default="", metadata=stored("holder", _TEXT, None))
     """The name that the safety holds keep, if the rule was renamed while active."""
+    is_lifted: bool = field(default=False, metadata=stored("lifted", FLAG, None))
+    """True if a safety rule was paused or disabled while active, until its condition has a result again."""
+    life: Life | None = field(default=None, metadata=stored("life", _LIFE, None))
 
     # Changed by ``trigger_marks``.
     handled_until: datetime | None = field(default=None, metadata=stored("done", TIME, None))
@@ -382,6 +393,8 @@ class State:
     """``footprints``: the outputs that the rule answers for. Invariant: none is still `dropped` after a step."""
     endings: dict[Path, Setting] = field(default_factory=dict, metadata=stored("endings", _SETTINGS, _times_of_each))
     """``footprints``: what else the rule sets if it is taken out now. These take precedence over the footprint."""
+    deferred: dict[Path, Setting] = field(default_factory=dict, metadata=stored("deferred", _SETTINGS, _times_of_each))
+    """``footprints``: the values of ``else`` that wait for the end of a pause. Invariant: an active rule has none."""
     fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None))
     """``carrying``: the fingerprint of the text that this state belongs to."""
     repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition))
@@ -398,6 +411,16 @@ class State:
     """``delays``: for each running delay, the seconds by which its cause may be older than its start."""
     past: dict[str, Mapping[str, Any]] = field(default_factory=dict, metadata=stored("past", MAP, None))
     """``evaluation``: the stored records of the values whose recent past the rule reads."""
+
+    @property
+    def settings(self) -> dict[Path, Setting]:
+        """All outputs that the rule answers for."""
+        return self.footprint | self.endings | self.deferred
+
+    def is_replaced(self, output: Path) -> bool:
+        """Return True if another rule has set the device of an output since this one did."""
+        want = self.wants.get(output)
+        return want is not None and want.replaced is not None
 
     def has_withheld(self, output: Path) -> bool:
         """Return True if the rule's last value for a door has never reached the door."""

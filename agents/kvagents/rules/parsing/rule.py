@@ -44,7 +44,6 @@ MAX_MEMBERS: Final = 1000
 """The most values that one pattern may match."""
 NOWHERE: Final = Place()
 _WORD: Final = re.compile("[a-z]+")
-_CLIMATE: Final = frozenset({"temperature", "temp", "humidity"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -370,6 +369,10 @@ class Rule:
         """Orders the rules that set one value."""
         return self.is_safety, self.rank
 
+    def is_paused(self, now: datetime) -> bool:
+        """Return True during the pause that its entry asks for."""
+        return self.paused_until is not None and self.paused_until > now
+
     def steps_of(self, clause: str) -> tuple[Step, ...]:
         """Return the steps of ``do`` or of ``else``."""
         return self.do if clause == "do" else self.otherwise
@@ -423,7 +426,12 @@ class Rule:
     @cached_property
     def writes(self) -> tuple[Write, ...]:
         """The writes in ``do`` and ``else``."""
-        return tuple(act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Write))
+        return self.do_writes + self.else_writes
+
+    @cached_property
+    def do_writes(self) -> tuple[Write, ...]:
+        """The writes in ``do``."""
+        return tuple(act for step in self.do for act in step.acts if isinstance(act, Write))
 
     @cached_property
     def else_writes(self) -> tuple[Write, ...]:
@@ -519,19 +527,49 @@ class Rule:
         return frozenset(words)
 
     @cached_property
-    def regulated(self) -> frozenset[Path]:
-        """The outputs that it runs by the climate or by a week, without being active all that time.
+    def cycled(self) -> frozenset[Path]:
+        """The outputs that it switches on and off, without being active while they are on.
 
         Examples are ``while: temp > 21, do: {heater: false}, else: {heater: true}``, and a branch after ``when: temp``.
+        A toggle does not count, since a person decides each time.
         """
-        follows_week = not self.is_state and bool(self.weeks)
-        regulates = follows_week or self.sensed & _CLIMATE
-        if self.is_safety or self.computes or not regulates:
+        if self.is_safety or self.computes:
             return frozenset()
-        in_do = [act for step in self.do for act in step.acts if isinstance(act, Write)]
+        in_do = [write for write in self.do_writes if not self.toggles(write)]
         starting = self.else_writes if self.is_state else in_do
         started = {write.path for write in starting if write.switches_on(write.value) or write.is_computed_switch}
         return frozenset(write.path for write in in_do if write.value is False or write.is_computed_switch) & started
+
+    def toggles(self, write: Write) -> bool:
+        """Return True if the value of an action depends on the present value of its output."""
+        names = write.value.used if isinstance(write.value, Expression) else ()
+        return any(self.inputs.get(name) == write.path for name in names)
+
+    @cached_property
+    def follows_week(self) -> bool:
+        """True if it sets its outputs as the slots of a week say."""
+        return bool(self.weeks) and not self.is_state and not self.is_sequence
+
+    @cached_property
+    def is_timer(self) -> bool:
+        """True if it sets plain values at times of the day, whatever any sensor says once it runs."""
+        if not self.at or self.is_sequence or any(isinstance(time, Every) for _, time in self.at):
+            return False
+        computed = expressions_in([*self.branches, *(write.value for write in self.writes)])
+        return all(self.inputs.keys().isdisjoint(expression.used) for expression in computed)
+
+    def times_out(self, device: Path) -> bool:
+        """Return True for a timer that switches a device off."""
+        writes = (write for write in self.writes if write.device == device)
+        return self.is_timer and any(write.switches_off(write.value) or write.is_computed_switch for write in writes)
+
+    @cached_property
+    def off_delays(self) -> tuple[Write, ...]:
+        """Its actions that limit a running time, as in ``while: pump, for: 10 min, do: {pump: false}``."""
+        if not self.is_state or not self.for_s or self.is_safety:
+            return ()
+        limited = (write for write in self.do_writes if write.path in self.triggers)
+        return tuple(write for write in limited if write.switches_off(write.value))
 
     @cached_property
     def edge_inputs(self) -> tuple[Path | Aggregate, ...]:

@@ -81,6 +81,8 @@ class Safety:
         wall = member.link.wall()
         if rule.is_on_trial and self._engine.state(rule.path).active:
             return {}  # ending its hold now would let a wish through, just before the trial takes the device
+        if rule.is_safety and rule.is_paused(wall):
+            return {}  # ``succession`` lifts its holds
         present = self._present_of(rule)
         writes: dict[Path, Any] = dict.fromkeys(present.keys() - owners.keys(), ABSENT)
         for path in list(writes):
@@ -124,7 +126,7 @@ class Safety:
 
     def error(self, rule: Rule) -> RuleError | None:
         """Report a hold that no agent enforces."""
-        holds = self._engine.holds(rule.path)
+        holds = [] if self._engine.state(rule.path).is_lifted else self._engine.holds(rule.path)
         for hold in holds:
             now = anyio.current_time()
             if not self._engine.is_ignored(hold, rule):

@@ -8,27 +8,33 @@ successor, and that one gets the state from here, since the tree may not have it
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Set
 from dataclasses import replace
+from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 import anyio
 import anyio.to_thread
 from anyio.abc import TaskGroup
 
-from kvagents.framework import AWAY, Config, Link, Plan, Problem, values_below
-from kvagents.framework.running.edits import is_still, stays_text
+from kvagents.framework import AWAY, Config, Link, values_below
+from kvagents.framework.toolbox.left_outputs import LeftOutput, close_left, errors_of, watch_left
+from kvagents.framework.toolbox.letting_go import let_go
+from kvagents.framework.toolbox.partings import Parting, Way
 from kvagents.rules.arbitration import bids
-from kvagents.rules.engine.endings import StoredStates, by_rule, ends_of, left_on, next_paths
+from kvagents.rules.engine import footprints
+from kvagents.rules.engine.endings import Outlook, StoredStates, by_rule, next_paths, partings_of, states_in
 from kvagents.rules.engine.meetings import question_of
 from kvagents.rules.model import activation
 from kvagents.rules.model.renames import Renamed, notes_in, notes_of
-from kvagents.rules.model.state import State, state_of
+from kvagents.rules.model.state import Life, State, state_of
+from kvagents.rules.parsing.catalogue import catalogue_of
 from kvagents.rules.parsing.rule import Rule, author_of
 from kvagents.rules.runtime.retirement import holds_of, lift, retire
 from kvnode.client import ABSENT, KvError
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from kvnode.model.holds import HOLDS
+from kvnode.model.points import Point
 
 log = logging.getLogger(__name__)
 
@@ -61,10 +67,8 @@ class Succession:
         self._config = Config(link.path, {})
         self._rules: Mapping[Path, Rule] = {}
         self._basis: object = None
-        """The entries and the names of the running rules from which the next two were worked out."""
+        """The entries and the names of the running rules from which the next was worked out."""
         self._moves: dict[Path, Path] = {}
-        self._notes: dict[Path, str] = {}
-        """For each entry that does not run, the words that say what it has left on."""
         self._in_transit: Final[dict[Path, dict[str, Any] | None]] = {}
         """The states that are on their way to the tree. None stands for one that has moved to another name."""
         self._displaced: Final[list[tuple[Path, State]]] = []
@@ -72,23 +76,23 @@ class Succession:
         self.renames: dict[Path, Renamed] = {}
         """The notes of ``kv rename`` that go with the present plan."""
         self._clearing = anyio.CancelScope()
+        tasks.start_soon(watch_left, link.kv, Pattern.below(errors_of(link.path)))
 
-    async def prepare(self, config: Config, plan: Plan[Rule]) -> Plan[Rule]:
-        """Get ready for a new plan, and return it with errors that name what its broken rules leave on."""
+    async def prepare(self, config: Config, rules: Mapping[Path, Rule]) -> None:
+        """Get ready for the rules of a new plan."""
         self._clearing.cancel()
         renames = notes_in(self.link.path, await self._read(notes_of(self.link.path)))
         self._moves = {}
-        basis = {path: config.value(path) for path in config}, set(plan.bindings)
+        basis = {path: config.value(path) for path in config}, set(rules)
         if basis != self._basis:
-            await self._pair(config, plan.bindings)
+            await self._pair(config, rules)
             self._basis = basis
         self._config = config
-        self._rules = plan.bindings
+        self._rules = rules
         self.renames = renames
         self.running.on_plan()
         self._clearing = anyio.CancelScope()
         self._tasks.start_soon(self._clear_later, self._clearing)
-        return replace(plan, problems=tuple(map(self._with_notes, plan.problems)))
 
     async def _pair(self, config: Config, rules: Mapping[Path, Rule]) -> None:
         in_tree = await self._read_states()
@@ -97,11 +101,6 @@ class Succession:
             paths = await anyio.to_thread.run_sync(next_paths, stored, config, rules)
         else:
             paths = next_paths(stored, config, rules)
-        idle = {path for path in stored if paths.get(path) not in rules}
-        self._notes = {}
-        for path, values in left_on(stored, paths, rules).items():
-            if path in idle and path in paths:
-                self._notes[paths[path]] = await self._note(values)
         # Nothing waits from here until the rules that must leave have been cancelled.
         self._moves = {old: new for old, new in paths.items() if old != new}
         running = self.running.states()
@@ -126,17 +125,9 @@ class Succession:
         entries = {**in_tree, **self._in_transit, **self.running.states()}
         return {path: entry for path, entry in entries.items() if entry is not None}
 
-    async def _note(self, values: Mapping[Path, Any]) -> str:
-        staying = [
-            stays_text(str(path), value) for path, value in values.items() if await is_still(self.link.kv, path, value)
-        ]
-        return ", and ".join(staying)
-
-    def _with_notes(self, problem: Problem) -> Problem:
-        notes = [note for path, note in self._notes.items() if note and path.is_below(problem.path)]
-        if not notes or problem.is_warning:
-            return problem
-        return replace(problem, message=f"{problem.message}; until that is corrected, {', and '.join(notes)}")
+    def describe(self, path: Path) -> Point:
+        """Return the declaration of a value, as the present plan knows it."""
+        return catalogue_of(self._config).point(path)
 
     # -- rules that leave and join ---------------------------------------------------------------------------------
 
@@ -191,52 +182,118 @@ class Succession:
 
     # -- rules that are gone ---------------------------------------------------------------------------------------
 
+    def on_left(self, rule: Path, partings: list[Parting]) -> None:
+        """Name the outputs that an edit has taken from a rule, unless another rule takes them over."""
+
+        async def report() -> None:
+            outlook = self._outlook(states_in(self.running.states()))
+            await let_go(self.link.kv, rule, outlook.beside_others(partings, rule))
+
+        self._tasks.start_soon(_later, report)
+
+    def _outlook(self, states: Mapping[Path, State]) -> Outlook:
+        paths = {path: path for path in states if path in self._config}
+        return Outlook(states, paths, self._rules, self.link.wall())
+
     async def _clear_later(self, scope: anyio.CancelScope) -> None:
-        """End the rules that no longer run, once they have had their time to come back under another name."""
+        """End the rules that no longer run, and look again after each pause."""
         with scope:
-            await anyio.sleep(FORGET_S)
-            while True:
-                try:
-                    return await self._clear()
-                except AWAY:
-                    await anyio.sleep(RETRY_S)
-                except KvError as error:
-                    return log.warning("cannot end the rules that no longer run: %s", error)
+            while (pause_ends := self._next_end_of_pause()) is not None:
+                with anyio.move_on_after((pause_ends - self.link.wall()).total_seconds()):
+                    await _later(self._clear)
+                    await anyio.sleep_forever()
+            await _later(self._clear)
+
+    def _next_end_of_pause(self) -> datetime | None:
+        now = self.link.wall()
+        ends = (rule.paused_until for rule in self._rules.values() if rule.is_paused(now))
+        return min(filter(None, ends), default=None)
 
     async def _clear(self) -> None:
-        """Give their outputs to other rules or set them back, and delete all that deleted rules have left."""
+        """Give the outputs of idle rules to others or end them, and delete all that deleted rules have left."""
         holds = await values_below(self.link.kv, HOLDS)
         stored = self._with_newer(await self._read_states())
         self._finish_renames(stored)
         stored = self._with_newer(stored)
-        states = {path: State.from_value(entry) or State() for path, entry in stored.items()}
-        idle = [(path, state) for path, state in states.items() if path not in self._rules]
-        gone = [(path, state) for path, state in idle if path not in self._config] + self._displaced
-        just_left = [state for path, state in idle if path in self._in_transit or ends_of(state)]
-        inherited = self.running.forget([*just_left, *(state for _, state in gone)])
-        in_use = {state.holder or author_of(path) for path, state in states.items() if path in self._rules}
-        for path, state in (*idle, *self._displaced):
-            before = state.value()
-            own_holds = holds_of({state.holder or author_of(path)} - in_use, holds)
-            await retire(self.link.kv, path, state, own_holds, inherited)
-            if state is states.get(path) and state.value() != before:
-                others = {key: field for key, field in stored[path].items() if key not in before}
-                self._store(path, {**others, **state.value(), "by": self.session})
-        await self._withdraw(gone, {path: state for path, state in states.items() if path in self._config}, holds)
+        states = states_in(stored)
+        idle = {path: state for path, state in states.items() if path not in self._rules}
+        gone = [(path, state) for path, state in idle.items() if path not in self._config] + self._displaced
+        just_left = [state for state in idle.values() if state.life is not Life.ENDED]
+        inherited = self.running.forget([*just_left, *(state for _, state in self._displaced)])
+        outlook = self._outlook(states)
+        partings = outlook.partings()
+        await self._close_errors(outlook, partings)
+
+        now = self.link.wall()
+        paused = {path for path, rule in self._rules.items() if rule.is_safety and rule.is_paused(now)}
+        lifted = {path: state for path, state in states.items() if path in paused or self.is_disabled(path)}
+        at_work = {path: state for path, state in states.items() if path in self._rules and path not in paused}
+        in_use = _holders(at_work.items())
+        leaving = [(path, state, partings.get(path, [])) for path, state in states.items()]
+        leaving += [(path, state, outlook.beside_others(partings_of(path, state))) for path, state in self._displaced]
+        for path, state, own in leaving:
+            own = [parting for parting in own if parting.output not in inherited or parting.way is Way.RUNS]
+            ends = await retire(self.link.kv, path, own, holds_of(_holders([(path, state)]) - in_use, holds))
+            if state is idle.get(path):
+                self._note_retired(path, stored[path], state, ends)
+
+        self._withdraw_questions(gone, [state for path, state in states.items() if path in self._config])
+        holding = ((path, state) for path, state in states.items() if path in self._config and path not in lifted)
+        await self._lift([*gone, *lifted.items()], _holders(holding), holds)
         for path in states.keys() - set(self._config):
             self._store(path, None)
         self._displaced.clear()
         for path in self._in_transit.keys() - self._rules.keys():
             del self._in_transit[path]
 
-    async def _withdraw(
-        self, deleted: list[tuple[Path, State]], remaining: Mapping[Path, State], holds: Mapping[Path, Any]
-    ) -> None:
-        """Delete the holds and questions of deleted rules, unless another rule has taken them over."""
-        questions = {question_of(state) for _, state in deleted} - set(map(question_of, remaining.values()))
+    async def _close_errors(self, outlook: Outlook, partings: Mapping[Path, list[Parting]]) -> None:
+        """Close the errors of the outputs that a rule answers for again."""
+        named = {parting.output for own in partings.values() for parting in own if parting.is_named}
+
+        def has_owner(left: LeftOutput) -> bool:
+            rule = self._rules.get(left.entry)
+            is_back = rule is not None and left.value is True and left.output in rule.cycled
+            return left.output not in named and (is_back or outlook.has_owner(left.output, left.value))
+
+        await close_left(self.link.kv, self.link.path, has_owner)
+
+    def _note_retired(self, path: Path, entry: Mapping[str, Any], state: State, ends: Mapping[Path, Any]) -> None:
+        """Store that a rule has let go, so that it does so only once, and sets its values again if it comes back."""
+        before = state.value()
+        settings = state.settings
+        ended = {output: replace(settings[output], end=end) for output, end in ends.items()}
+        bids.on_retired(state, ended)
+        footprints.on_retired(state, ended)
+        activation.on_retired(state)
+        if self.is_disabled(path) and any(want.is_hold for want in state.wants.values()):
+            activation.on_lifted(state)
+        if state.value() != before:
+            others = {key: field for key, field in entry.items() if key not in before}
+            self._store(path, {**others, **state.value(), "by": self.session})
+
+    def _withdraw_questions(self, deleted: list[tuple[Path, State]], remaining: Iterable[State]) -> None:
+        """Delete the questions of deleted rules, unless another rule has taken them over."""
+        questions = {question_of(state) for _, state in deleted} - set(map(question_of, remaining))
         for question in filter(None, questions):
             self.link.tell(question, ABSENT)
-        holders = {state.holder or author_of(path) for path, state in deleted}
-        holders -= {state.holder or author_of(path) for path, state in remaining.items()}
-        outputs = [output for _, state in deleted for output in state.footprint]
-        await lift(self.link.kv, holds_of(holders, holds), outputs)
+
+    async def _lift(self, rules: list[tuple[Path, State]], in_use: Set[str], holds: Mapping[Path, Any]) -> None:
+        """Delete the holds of these rules, unless another rule holds under the same name."""
+        own_holds = holds_of(_holders(rules) - in_use, holds)
+        await lift(self.link.kv, own_holds, [output for _, state in rules for output in state.footprint])
+
+
+def _holders(rules: Iterable[tuple[Path, State]]) -> set[str]:
+    return {state.holder or author_of(path) for path, state in rules}
+
+
+async def _later(work: Callable[[], Awaitable[None]]) -> None:
+    """Let go of outputs, once their rules have had their time to come back under another name."""
+    await anyio.sleep(FORGET_S)
+    while True:
+        try:
+            return await work()
+        except AWAY:
+            await anyio.sleep(RETRY_S)
+        except KvError as error:
+            return log.warning("cannot end the rules that no longer run: %s", error)

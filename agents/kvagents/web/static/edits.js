@@ -14,8 +14,8 @@ import { t } from "./words.js";
 /** @typedef {Parameters<typeof import("./api.js").batch>[0]} Writes */
 /** @typedef {import("./undo_list.js").Step} Step */
 /** @typedef {import("./undo_list.js").Change} Change */
-/** @typedef {{path: string, name: string, value: any}} Unowned An output that nothing will set back. */
-/** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean, leaves?: Unowned[], forgets?: string}} Affected */
+/** @typedef {{path: string, name: string, value: any}} Unowned An output that loses its owner, with its last value. */
+/** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean, leaves?: Unowned[], sets?: Unowned[], forgets?: string}} Affected */
 /** @typedef {{title: string, body?: unknown, yes: string}} Question */
 /**
  * @typedef {object} WriteOptions
@@ -34,12 +34,15 @@ const SORTS = { rule: "Rule", dashboard: "Dashboard", group: "Group", entry: "Ag
 // -- writing ---------------------------------------------------------------------------------------------------
 
 /** @param {Affected} affected */
-function consequences({ sort, name, loses, gains, stops, forgets, leaves = [] }) {
+function consequences({ sort, name, loses, gains, stops, forgets, leaves = [], sets = [] }) {
   const stays = (/** @type {Unowned} */ { path, name, value }) =>
     t("{name} will stay as it is: {value}.", { name, value: spoken(plain(value), about(path)) });
+  const moves = (/** @type {Unowned} */ { path, name, value }) =>
+    t("{name} will be set to: {value}.", { name, value: spoken(plain(value), about(path)) });
   const lines = [
     stops && t("It will stop."),
     forgets && t("It will start afresh."),
+    ...sets.map(moves),
     ...leaves.map(stays),
     loses.length && t("It will no longer work with {names}.", { names: loses.join(", ") }),
     gains.length && t("It will also use {names}.", { names: gains.join(", ") }),

@@ -75,6 +75,7 @@ export default {
   "Group": "Gruppe",
   "Agent": "Agent",
   "{name} will stay as it is: {value}.": "{name} bleibt unverändert: {value}.",
+  "{name} will be set to: {value}.": "{name} wird gestellt auf: {value}.",
   "It will start afresh.": "Beginnt dann von vorn.",
   "It will stop.": "Läuft dann nicht mehr.",
   "It will no longer work with {names}.": "Funktioniert dann nicht mehr mit {names}.",
@@ -134,6 +135,9 @@ export default {
   "It is not known whether {name} is at home.": "Es ist unbekannt, ob {name} zu Hause ist.",
   "The rule “{name}” cannot act without {other}.": "Der Regel „{name}“ fehlt {other}.",
   "The rule “{name}” does not work as it should.": "Die Regel „{name}“ funktioniert nicht richtig.",
+  "{name} stays as it is.": "{name} bleibt unverändert.",
+  "Nothing sets it back any more. Check it, and set it yourself.":
+    "Nichts stellt es mehr zurück. Bitte prüfen und selbst einstellen.",
   "{name} is still open.": "{name} ist noch offen.",
   "{name} is still closed.": "{name} ist noch geschlossen.",
   "{name} is still on.": "{name} ist noch an.",

@@ -5,43 +5,61 @@ from dataclasses import replace
 import pytest
 
 from kvagents.framework import Config
-from kvagents.rules.engine.endings import by_rule, left_on, next_paths
+from kvagents.framework.toolbox.partings import last_value
+from kvagents.rules.engine.endings import Outlook, by_rule, next_paths
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.footprint import Setting
-from kvagents.rules.model.state import State, Want
+from kvagents.rules.model.state import Life, State, Want
 from kvnode.core.path import Path
+from kvnode.model.points import Point
 from kvnode.model.trial import TRIED
 from tests.unit.kvagents.rules.bench import IT, NOON, ROOT, home, rule_of
 
 X, SET = home("x"), home("x.set")
 
 
-def state(value=True, command=SET, want=None, undo_values=None, source="", **fields):
+def state(value=True, command=SET, want=None, source="", life=Life.RUNS, **fields):
     setting = Setting(command, X, value, NOON, source, **fields)
     wants = {X: Want(value, NOON, **want)} if want else {}
-    undo_values = undo_values or {}
-    return State(True, footprint={X: setting}, wants=wants, undo_values=undo_values, fingerprint=Fingerprint("1"))
+    return State(True, footprint={X: setting}, wants=wants, fingerprint=Fingerprint("1"), life=life)
+
+
+def outcome(states, paths, rules):
+    """The outputs that stay and are named, and those that move."""
+    result = {}
+    for partings in Outlook(states, paths, rules, NOON).partings().values():
+        for parting in partings:
+            if (end := last_value(parting, Point(parting.output))) is not None:
+                result[parting.output] = f"goes {end}"
+            elif parting.is_named:
+                result[parting.output] = "stays"
+    return result
+
+
+ALL = "deleted disabled edited tried"
 
 
 @pytest.mark.parametrize(
-    ("stored", "after"),
+    ("stored", "stays", "goes_off"),
     [
-        (state(), "deleted disabled edited tried"),
-        (state(21), ""),
-        (state(21, is_temporary=True), "deleted disabled edited tried"),
-        (state(is_temporary=True, end=False), "tried"),
-        (state(is_temporary=True, end=False, undo_values={SET: False}), ""),
-        (state(False, is_temporary=True, end=False), ""),
-        (state(False, source="hold false"), "deleted disabled edited tried"),
-        (state(source="hold true", needs_owner=True), ""),
-        (state(want={"is_withheld": True}), ""),
-        (state(command=TRIED / "x"), ""),
-        (State(active=True, wants={X: Want(5, NOON), SET: Want(0, NOON)}), "deleted disabled tried"),
-        (State(wants={X: Want(5, NOON)}), ""),
+        (state(), ALL, ""),
+        (state(21), "", ""),
+        (state(21, is_temporary=True), ALL, ""),
+        (state(is_temporary=True, end=False), "tried", "deleted disabled edited"),
+        (state(False, is_temporary=True, end=True), ALL, ""),
+        (state(is_temporary=True, end=False, is_undo=True), "", "deleted disabled edited"),
+        (state(False, is_temporary=True, end=False), "", ""),
+        (state(False, source="hold false"), ALL, ""),
+        (state(source="hold true", needs_owner=True, end=False), "", "deleted disabled edited"),
+        (state(want={"is_withheld": True}), "", ""),
+        (state(command=TRIED / "x"), "", ""),
+        (state(is_temporary=True, end=False, life=Life.ENDED), "tried", "edited"),
+        (state(is_temporary=True, end=False, life=None), "disabled tried", "deleted edited"),
+        (State(active=True, wants={X: Want(5, NOON), SET: Want(0, NOON)}), ALL, ""),
+        (State(wants={X: Want(5, NOON)}), "", ""),
     ],
 )
-def test_an_output_is_left_on_if_nothing_will_set_it_back(stored, after):
-    value = stored.footprint[X].value if stored.footprint else 5
+def test_an_output_goes_off_or_is_named(stored, stays, goes_off):
     fates = {
         "deleted": ({}, {}),
         "disabled": ({IT: IT}, {}),
@@ -50,7 +68,8 @@ def test_an_output_is_left_on_if_nothing_will_set_it_back(stored, after):
         "kept": ({IT: IT}, {IT: rule_of({"while": "a", "do": {"x": 1}})}),
     }
     for fate, (paths, rules) in fates.items():
-        assert left_on({IT: stored.value()}, paths, rules) == ({IT: {X: value}} if fate in after else {}), fate
+        expected = {X: "stays"} if fate in stays else {X: "goes False"} if fate in goes_off else {}
+        assert outcome({IT: stored}, paths, rules) == expected, fate
 
 
 def test_an_agent_has_only_the_states_below_its_name():
@@ -61,7 +80,7 @@ def test_an_agent_has_only_the_states_below_its_name():
 def test_each_rule_that_goes_on_keeps_its_outputs_from_being_left_on():
     names = [ROOT / name for name in ("one", "two", "gone")]
     rules = {names[0]: rule_of({"while": "a", "do": {"x": 1}}), names[1]: rule_of({"while": "a", "do": {"y": 1}})}
-    assert left_on({name: state().value() for name in names}, {name: name for name in rules}, rules) == {}
+    assert outcome({name: state() for name in names}, {name: name for name in rules}, rules) == {}
 
 
 def test_a_state_passes_to_a_renamed_a_disabled_or_a_broken_entry_but_not_to_a_folder():

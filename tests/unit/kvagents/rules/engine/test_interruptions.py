@@ -128,10 +128,11 @@ def test_an_edit_does_not_overrule_a_person():
     assert (house.did(), house.state.wants[home("y")].value) == (["12:02 x=2"], 2)
 
 
-def test_a_dropped_borrowed_output_goes_back_to_its_base_value():
-    house = Home({"while": "a", "do": {"x": 7}, "else": {"restore": "x"}}, a=True, x=21, y=19)
+@pytest.mark.parametrize(("base", "log", "left"), [(3, ["12:01 x=3"], []), (21, [], [("home.x", 7)])])
+def test_a_dropped_borrowed_output_goes_back_to_its_base_value_unless_that_is_higher(base, log, left):
+    house = Home({"while": "a", "do": {"x": 7}, "else": {"restore": "x"}}, a=True, x=base, y=19)
     house.edit("12:01", {"while": "a", "do": {"y": 7}, "else": {"restore": "y"}})
-    assert sorted(house.did()) == ["12:01 x=21", "12:01 y=7"]
+    assert (sorted(house.did()), house.left) == ([*log, "12:01 y=7"], left)
     house.put("12:02", a=False)
     assert house.did() == ["12:02 y=19"]
 
@@ -147,8 +148,7 @@ def test_an_edit_moves_no_door():
     house.put("12:00", a=True)
     house.did()
     house.edit("12:01", {"while": "a", "do": {"x": 1}})
-    why = "home.gate stays at 100: an edit has taken it from the rule, so set it yourself"
-    assert (house.did(), house.error) == (["12:01 x=1"], ("not_moved", why))
+    assert (house.did(), house.left) == (["12:01 x=1"], [("home.gate", 100)])
     house.edit("12:02", {"while": "a", "do": {"x": 1, "gate": 0}})
     assert (house.did("12:10"), house.error.code) == ([], "not_moved")
 
@@ -158,7 +158,7 @@ def test_a_door_that_was_never_moved_is_dropped_in_silence():
     house.edit("12:01", {"while": "not a", "do": {"gate": 100}, "else": {"gate": 0}})
     assert house.did("12:05") == []
     house.edit("12:05", {"while": "not a", "do": {"x": 1}})
-    assert (house.did(), house.error) == (["12:05 x=1"], None)
+    assert (house.did(), house.error, house.left) == (["12:05 x=1"], None, [])
 
 
 @pytest.mark.parametrize(
@@ -254,8 +254,7 @@ def test_an_output_that_an_earlier_release_has_dropped_is_reported():
     house = Home(LIGHT, a=True)
     house.state.footprint, house.state.fingerprint = {}, None
     house.edit("12:01", {"while": "a", "do": {"x": 1}, "else": {"x": 0}})
-    why = "home.y stays at 1: an edit has taken it from the rule, so set it yourself"
-    assert (house.did(), house.error, list(house.state.footprint)) == ([], ("not_moved", why), [home("x")])
+    assert (house.did(), house.left, list(house.state.footprint)) == ([], [("home.y", 1)], [home("x")])
 
 
 @pytest.mark.parametrize(("watched_until", "log"), [("12:09:30", ["12:10 gate=100"]), ("12:05", [])])
