@@ -65,7 +65,7 @@ def _false_warnings(journal: Journal) -> Iterator[str]:
 
 def _left_alone_until(journal: Journal, output: Channel, since: float) -> float:
     """Return the last moment before an edit, a person, a power cut or a rule that still runs may move an output."""
-    times = [time for time, _ in journal.edits]
+    times = [time for time, _ in journal.edits] + journal.pauses_end
     times += [version.time for versions in journal.versions.values() for version in versions]
     times += [command.time for command in journal.commands if command.path == output.path]
     times += [move.time for move in output.moves if move.cause in ("hand", "power", "group")]

@@ -176,6 +176,8 @@ class Journal:
     """The texts of each edited rule, by its input."""
     edits: list[tuple[float, list[str]]] = field(default_factory=list)
     """The time of each edit of a running house, with the warnings that it has printed."""
+    pauses_end: list[float] = field(default_factory=list)
+    """The times at which paused rules go on."""
     replaced: dict[float, Channel] = field(default_factory=dict)
     """The outputs that have lost their points, by the time of that edit."""
     rests: dict[str, Any] = field(default_factory=dict)

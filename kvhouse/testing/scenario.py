@@ -452,6 +452,9 @@ class _Player:
     @_step("change NAME TEXT")
     async def _change(self, path: str, attributes: str) -> None:
         entry = self._house.entries[Path.parse(path)] | _value(attributes)
+        if "paused" in entry:
+            left = _moment(str(entry["paused"])) - self._house.now
+            self.journal.pauses_end.append(self._house.age_s + left.total_seconds())
         self.journal.edits.append((self._house.age_s, await self._house.edit({path: entry})))
 
     @_step("rename NAME to NAME[ TEXT]")

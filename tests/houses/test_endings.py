@@ -313,6 +313,24 @@ def test_a_leak_rule_that_comes_back_holds_again(lift):
     leak("level: safety, while: leak, do: {out: false}", story)
 
 
+@pytest.mark.parametrize("wait", ["20 s", "11 min"])
+@pytest.mark.parametrize("otherwise", ["", ", else: {out: false}"])
+def test_a_paused_frost_rule_leaves_its_heater_on_until_it_is_warm(otherwise, wait):
+    story = f"""
+        {PAUSE}
+        for {wait} expect real home.out = true
+        turn home.temp 30
+        within 9 s expect real home.out = false
+        within 9 s {QUIET}
+    """
+    live("level: safety, while: temp < 5, do: {out: true}" + otherwise, story)
+
+
+def test_a_storm_rule_that_holds_again_after_a_pause_ends_as_usual():
+    story = f"{PAUSE}\nrun 11 min\nturn home.temp 30\nwithin 9 s expect real home.out = 100"
+    live("level: safety, while: temp < 5, do: {out: 0}, else: {out: 100}", story, out=f"{NUMBER}\nturn home.out 70")
+
+
 def test_a_broken_leak_rule_keeps_its_hold():
     story = f"{ENDS['mistyped']}\nrun 20 s\ntry set home.out true\nfor 20 s expect real home.out = false"
     leak("level: safety, while: leak, do: {out: false}", story)

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from kvagents.cal.partings import from_status
 from kvagents.energy.ems.accounts import Accounts
 from kvagents.energy.ems.tables import TABLES
 from kvagents.energy.heat.agent import Heat
@@ -21,6 +22,7 @@ from kvagents.framework.claims.claim import Claim, FolderId, LockId
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.running.survey import survey
+from kvagents.framework.toolbox.left_outputs import LeftOutput
 from kvagents.hass.adopted import config as hass
 from kvagents.knx.ets_memory import pattern_in_tree
 from kvagents.knx.written_setpoints import WrittenSetpoints
@@ -36,7 +38,7 @@ from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
 from kvagents.rules.engine.endings import ends_of
-from kvagents.rules.model.state import Debt, PendingSteps, Stage, State, Want
+from kvagents.rules.model.state import Debt, Life, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
 from kvhouse.upkeep import archive
 from kvnode.cli.trust.agent_keys import waiting_keys
@@ -616,3 +618,18 @@ def test_the_choices_made_on_the_page() -> None:
     row = Locale.from_value(locale).row()
     assert (row["tag"], row["fahrenheit"], row["twelve_hours"]) == ("en-US", False, False)
     assert AgentStatus.from_value(status).entry["disabled"]
+
+
+def test_rules_and_matches_that_let_go_of_their_outputs() -> None:
+    *states, error, status, source = values_in("partings.jsonl").values()
+    well, window, pool, leak, lawn = map(State.from_value, states)
+    assert (well.life, window.life, leak.is_lifted) == (Life.ENDED, Life.RUNS, True)
+    assert window.deferred[P("home.heater")].end is True
+    assert pool.endings[P("home.pool")].is_timed
+    assert lawn.footprint[P("home.lawn")].is_undo
+    left = LeftOutput.from_record(error)
+    assert (left.output, left.entry, left.value) == (P("home.pump"), P("agent.rules.house.well"), False)
+    assert [(match.dest, match.value, match.end) for match in from_status(status["matches"])] == [
+        (P("home.sauna"), True, False)
+    ]
+    assert Source.from_value(source).fail_safe is False

@@ -166,10 +166,13 @@ async def _pause(console: Console, rule: str, length: float | None, end: bool) -
 
 
 async def _set_pause(console: Console, client: Client, rule: RuleView, until: datetime | None) -> None:
+    from kvagents.rules.cli.importing import warn_of_consequences
+
     reading = await reading_at(client, rule.path)
     if reading is None:
         raise click.UsageError(f"{rule.name} has been deleted")
     entry = {key: value for key, value in reading.value.items() if key != "paused"}
     if until is not None:
         entry["paused"] = until.isoformat().replace("+00:00", "Z")
+    await warn_of_consequences(client, {rule.path: entry})
     await client.set(rule.path, entry, timeout=console.timeout_s, expect=reading.dots)

@@ -139,7 +139,9 @@ def consequences(
     affected = {entry: _affected(entry, before, after) for entry in others if entry in after.entries}
     for entry, outputs in _partings(before, after):
         if entry not in following:
-            affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(partings=outputs)
+            user = affected.get(entry, Affected(entry, entry_name(entry), [], []))
+            pauses = bool(outputs) and all(unjudged.parting.is_paused for unjudged in outputs)
+            affected[entry] = user._replace(partings=outputs, pauses=pauses)
     for entry, point, value in abandoned(before.survey, after.survey, HouseTrial.of(entries)):
         user = affected.get(entry, Affected(entry, entry_name(entry), [], []))
         output = Unowned(point, before.wording.name_of(point), value)

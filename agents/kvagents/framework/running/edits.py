@@ -100,6 +100,8 @@ class Affected(NamedTuple):
     sets: tuple[Unowned, ...] = ()
     """The outputs that get a last value, unlike those that it `leaves` as they are."""
     partings: tuple[Unjudged, ...] = ()
+    pauses: bool = False
+    """True if it `leaves` its outputs only for a pause."""
 
     @property
     def sort(self) -> str:
@@ -109,7 +111,7 @@ class Affected(NamedTuple):
     def row(self) -> dict[str, Any]:
         """Return it as JSON."""
         row = self._asdict() | {"entry": str(self.entry), "sort": self.sort}
-        del row["unbinds"], row["partings"]
+        del row["unbinds"], row["partings"], row["pauses"]
         if not self.forgets:
             del row["forgets"]
         for key, outputs in (("leaves", self.leaves), ("sets", self.sets)):
@@ -140,7 +142,7 @@ class Affected(NamedTuple):
     def _leaving(self, staying: str) -> str:
         if self.unbinds:
             return f"let go of its present device, so {staying} at the old address"
-        return f"not finish, so {staying}"
+        return f"not finish until the pause is over, so {staying}" if self.pauses else f"not finish, so {staying}"
 
 
 class Consequences(NamedTuple):

@@ -47,8 +47,6 @@ class Way(Enum):
     """A safety hold runs the device. The hold ends if the way back starts nothing."""
     PROTECTS = auto()
     """A safety hold's value stays."""
-    PAUSES = auto()
-    """Nothing moves now. The paused rule still switches off what its end would switch off."""
     STAYS = auto()
     """Nothing moves."""
 
@@ -68,6 +66,8 @@ class Parting(NamedTuple):
     """True if the entry is known to be in force. Otherwise only the output's last command can show that."""
     is_named: bool = True
     """False if the output needs no mention when it stays."""
+    is_paused: bool = False
+    """True if nothing moves now. A paused rule still switches off, in its own time, what its end would switch off."""
 
 
 Partings = Mapping[Path, Collection[Parting]]
@@ -159,10 +159,10 @@ def fate_of(parting: Parting, state: PointState, point: Point) -> Fate | None:
         return None
     end = last_value(parting, point)
     if _is_overruled(parting, state):
-        is_outdated = parting.is_current and parting.way is not Way.PAUSES
+        is_outdated = parting.is_current and not parting.is_paused
         return Fate(parting, Verdict.OVERRULED, end) if is_outdated else None
     if end is not None:
-        return None if parting.way is Way.PAUSES else Fate(parting, Verdict.MOVES, end)
+        return None if parting.is_paused else Fate(parting, Verdict.MOVES, end)
     return _staying(parting, state) if _is_own(parting, state) and not _is_manual(state) else None
 
 
@@ -170,8 +170,6 @@ def _fate_of_hold(parting: Parting, state: PointState, point: Point, decision: D
     """Judge a safety hold, which is not a command. One that has been lifted lasts as its holder's manual change."""
     if decision.safety in parting.authors and parting.way is Way.RUNS:
         back = parting.end if decision.afterwards is None else decision.afterwards
-        if back is None and parting.value is True:
-            back = False
         if (end := last_value(parting._replace(end=back), point)) is not None:
             return Fate(parting, Verdict.MOVES, end)
     return _staying(parting, state) if (decision.safety or decision.by) in parting.authors else None

@@ -84,8 +84,10 @@ class DeviceAgents:
         return max(filter(None, (record.manual_change_at for record in self._of(command))), default=None)
 
     def has_manual_change_since(self, command: Path, value: Any, since: datetime) -> bool:
-        """Return True if the manual change in force is newer than `since`, and has left a part at this value."""
+        """Return True if a person's manual change is in force, is newer than `since`, and has set this value."""
         for record in self._of(command):
+            if is_automatic(record.decision.by or ""):  # the value of a safety hold that was lifted
+                continue
             is_newer = record.manual_change_at is not None and record.manual_change_at > since
             if record.decision.manual_change_id and is_newer and record.decision.goal == value:
                 return True

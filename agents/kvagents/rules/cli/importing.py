@@ -211,7 +211,7 @@ def _leftovers(old: Mapping[Path, Any], new: Mapping[Path, Any]) -> list[str]:
     return sorted(str(path[-1]) for path, stem in stems.items() if path.parent / (stem,) in old.keys() & new.keys())
 
 
-async def _warn_of_consequences(client: Client, written: Mapping[Path, Any]) -> None:
+async def warn_of_consequences(client: Client, written: Mapping[Path, Any]) -> None:
     """Name what the replaced rules leave on, and the other entries that they affect."""
     from kvagents.framework.running.consequences import affected_by
     from kvagents.framework.running.edits import Edit
@@ -294,7 +294,7 @@ async def import_(console: Console, file: str, name: str, dry_run: bool, prints:
         if not (problems or prints or options["into"]):
             written = needs.values | {path: after[path] for path in changed}
             if old.keys() & written:
-                await _warn_of_consequences(session.client, written)
+                await warn_of_consequences(session.client, written)
             if not dry_run:
                 await _write(session.client, written, console.timeout_s)
     if problems:

@@ -64,6 +64,8 @@ def parting_of(rule: Path, state: State, output: Path, setting: Setting) -> Part
         way = Way.PROTECTS
     elif setting.needs_owner:
         way = Way.RUNS
+        if end is None and setting.value is True:
+            end = False
     is_unfinished = (setting.is_temporary or setting.value is True) and setting.value != setting.end
     is_held = way in (Way.PROTECTS, Way.RUNS) and state.active
     return Parting(
@@ -179,12 +181,12 @@ class Outlook:
             timers = [timer for timer in self._timers if timer.times_out(ending.device)]
             if not timers:
                 return parting
-            return None if any(map(self._is_at_work, timers)) else _unmoved(parting)
+            return None if any(map(self._is_at_work, timers)) else _unmoved(parting)._replace(is_paused=True)
         if not rule.is_paused(self._now):
             return None
-        if parting.way in (Way.PROTECTS, Way.RUNS):
-            return parting if state.active else None
-        return parting._replace(way=Way.PAUSES) if ending is not None and ending.value is True else None
+        if parting.way is Way.PROTECTS:
+            return parting._replace(is_paused=True) if state.active else None
+        return parting._replace(is_paused=True) if ending is not None and ending.value is True else None
 
     @cached_property
     def _timers(self) -> list[Rule]:

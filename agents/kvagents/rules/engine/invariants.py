@@ -25,6 +25,8 @@ def _of_activation(running: Running, now: datetime) -> Iterator[tuple[str, objec
         yield "only a state rule is active, and its since is set", running.rule.is_state and state.since
         yield "a lapsed rule is not active", not state.lapsed
         yield "an active rule has no deferred values", not state.deferred
+    if state.is_lifted:
+        yield "only an active rule has lifted holds", state.active
     if state.interrupted is not None:
         yield "only a lapsed rule has interrupted steps", state.lapsed
     if state.delay_began_at is not None and not running.status.is_in_doubt:

@@ -16,6 +16,7 @@ loses its inputs *lapses*: the rule ends, but sends no event and moves no door. 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -23,6 +24,7 @@ from kvagents.rules.arbitration import debts
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import delays, footprints, lapses
 from kvagents.rules.engine.branches import certain_steps
+from kvagents.rules.engine.endings import ends_of
 from kvagents.rules.engine.loop_guard import LoopGuard
 from kvagents.rules.engine.repeats import Repeats, stop_repeating
 from kvagents.rules.engine.steps import Steps
@@ -72,8 +74,8 @@ class StateRules:
         state = running.state
         running.status.on_inputs_known(self._lacking_inputs(running, now))
         running.activation.on_result(wanted, now)
-        if running.activation.take_lifted() and state.active and not wanted:
-            self.set_active(running, False, running.status.reason, now, lapses.messages_of_else(running))
+        if state.is_lifted:
+            self._after_lifting(running, wanted, now)
         if state.lapsed:
             self._on_inputs_back(running, wanted, now)
         if wanted == state.active:
@@ -90,6 +92,22 @@ class StateRules:
             late_by = delays.end(running, CONDITION, ends_at, now)
             why = running.status.cause if wanted else running.status.reason
             self.set_active(running, wanted, why, now, late_by=late_by)
+
+    def _after_lifting(self, running: Running, wanted: bool, now: datetime) -> None:
+        """End a safety rule whose holds were lifted without its ``else``, since people have had the devices.
+
+        What the rule has switched on goes off. The end of a new hold would return to that value, and leave it on.
+        """
+        state = running.state
+        if wanted:
+            if not state.runs_devices:
+                running.activation.on_held_again()
+            return
+        ends = ends_of(state, self._facts.describe)
+        writes = {write.path: write for write in running.rule.writes}
+        offs = tuple(replace(writes[path], value=setting.end) for path, setting in ends.items() if path in writes)
+        steps = [Step(acts=offs), *lapses.messages_of_else(running)]
+        self.set_active(running, False, running.status.reason, now, steps)
 
     def make_up(self, running: Running, now: datetime) -> None:
         """Set the devices that ``else`` has had to leave in a pause, once the rule is known to have ended."""

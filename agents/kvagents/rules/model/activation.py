@@ -31,11 +31,9 @@ class Activation:
         """Note that the rule runs, and so must let go of its outputs if it is taken away."""
         self._state.life = Life.RUNS
 
-    def take_lifted(self) -> bool:
-        """Return True once after the holds of a safety rule have been lifted."""
-        was_lifted = self._state.is_lifted
+    def on_held_again(self) -> None:
+        """Note that a safety rule is back at work, and ends as usual."""
         self._state.is_lifted = False
-        return was_lifted
 
     def on_result(self, holds: bool, now: datetime) -> None:
         """Take the condition's result. A result that agrees with the rule cancels ``for`` or ``linger``."""
@@ -68,6 +66,7 @@ class Activation:
         state.active = is_active
         state.since = now
         state.delay_began_at = None
+        state.is_lifted = False
         if is_active:
             state.holder = ""
 
@@ -89,6 +88,7 @@ class Activation:
         if not self._rule.is_state:
             self._state.active = False
             self._state.lapsed = False
+            self._state.is_lifted = False
 
     def merge(self, other: State, started: datetime) -> None:
         """Continue a delay that had begun on the `other` host before this instance `started` alone."""

@@ -351,7 +351,7 @@ class State:
     holder: str = field(default="", metadata=stored("holder", _TEXT, None))
     """The name that the safety holds keep, if the rule was renamed while active."""
     is_lifted: bool = field(default=False, metadata=stored("lifted", FLAG, None))
-    """True if a safety rule was paused or disabled while active, until its condition has a result again."""
+    """True if a pause or ``enabled: false`` has lifted the holds of a safety rule. Invariant: the rule is active."""
     life: Life | None = field(default=None, metadata=stored("life", _LIFE, None))
 
     # Changed by ``trigger_marks``.
@@ -416,6 +416,11 @@ class State:
     def settings(self) -> dict[Path, Setting]:
         """All outputs that the rule answers for."""
         return self.footprint | self.endings | self.deferred
+
+    @property
+    def runs_devices(self) -> bool:
+        """True for a safety rule that has switched something on, which only the rule switches off again."""
+        return any(setting.needs_owner for setting in self.footprint.values())
 
     def is_replaced(self, output: Path) -> bool:
         """Return True if another rule has set the device of an output since this one did."""

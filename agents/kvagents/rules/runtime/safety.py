@@ -126,7 +126,7 @@ class Safety:
 
     def error(self, rule: Rule) -> RuleError | None:
         """Report a hold that no agent enforces."""
-        holds = [] if self._engine.state(rule.path).is_lifted else self._engine.holds(rule.path)
+        holds = [] if self._engine.running(rule.path).was_paused else self._engine.holds(rule.path)
         for hold in holds:
             now = anyio.current_time()
             if not self._engine.is_ignored(hold, rule):
