@@ -123,7 +123,9 @@ def test_edits_and_a_restart_in_a_real_house(real_house: RealHouse) -> None:
             page = tab.open("#/rules")
             page.get_by_role("button", name="Edit house.warmth").click()
             page.get_by_role("button", name="Delete").click()
-            expect(page.get_by_role("dialog", name="Delete Warmth?")).not_to_contain_text("will stay as it is")
+            dialog = page.get_by_role("dialog", name="Delete Warmth?")
+            expect(dialog).to_contain_text("will be set to: off")
+            expect(dialog).not_to_contain_text("will stay as it is")
             assert (writes(heater), writes(valve)) == ([1], [1])
         assert writes(valve) == [1, 0]
         with house.up():

@@ -21,7 +21,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import AWAITS_SERVER, SET_SINCE_S
 from kvnode.model.kinds import weighted_mean
 from kvnode.model.literals import ANYTHING, Domain, Misfit, is_true
-from kvnode.model.points import Point, Points
+from kvnode.model.points import Point
 from kvnode.model.sources import Quality
 from kvnode.model.weeks import InForce, in_force
 
@@ -119,7 +119,7 @@ class Facts:
         """A clock that shows an earlier time was never set, so the time of day is unknown."""
         self.awaits_time_server = False
         """True after a boot, while the clock may still show the time of the power cut."""
-        self.describe: Callable[[Path], Point] = Points().point
+        self.describe: Callable[[Path], Point] = Point
         """Returns the present declaration of any value, also of one that no rule names any more."""
         self.clock_wait: tuple[datetime, datetime] | None = None
         """The beginning and the end of that wait, by the right time."""

@@ -81,13 +81,12 @@ class Home(House):
 
     def __init__(self, entry, others=None, **values):
         VirtualHouse.__init__(self, NOON, {home(name): value for name, value in values.items()})
-        self.left = []
-        self.engine.on_left = self._on_left
         self.begin(rules_of({"it": entry, **(others or {})}).values())
 
-    def _on_left(self, rule, partings):
-        named = (parting for parting in partings if parting.is_named and parting.value is not None)
-        self.left += [(str(parting.output), parting.value) for parting in named]
+    @property
+    def left(self):
+        named = (parting for parting in self.engine.left.get(IT, ()) if parting.is_named and parting.value is not None)
+        return [(str(parting.output), parting.value) for parting in named]
 
     @property
     def state(self):
