@@ -141,6 +141,11 @@ def test_an_output_that_an_edit_drops_ends_alike(rule, value):
     assert said(journal) == [f"home.out stays {'on' if value == 'true' else 'off'}"]
 
 
+def test_the_plan_names_an_output_that_only_else_still_sets():
+    story = f"change {RULE} {{do: {{home.flag: true}}}}\nwithin 9 s expect real home.out = false"
+    assert said(live(HEATER, story)) == ["home.out goes off"]
+
+
 def test_an_edit_of_a_rule_that_runs_alone_starts_nothing():
     story = f"""
         change {RULE} {{rank: 1}}

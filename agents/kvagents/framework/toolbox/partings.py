@@ -177,10 +177,12 @@ def _fate_of_hold(parting: Parting, state: PointState, point: Point, decision: D
 
 def _staying(parting: Parting, state: PointState) -> Fate | None:
     """Name an output, unless it is known to have switched back, or will once its value is no longer renewed."""
+    if parting.value is None or not parting.is_named:
+        return None
     is_pending = state.result is not None and state.result.outcome is Outcome.PENDING
     has_switched = state.reading is not None and state.reading.value is (not parting.value) and not is_pending
     runs_out = state.decision is not None and state.decision.rest not in (None, parting.value)
-    if parting.value is None or not parting.is_named or has_switched or (runs_out and parting.way is not Way.PROTECTS):
+    if has_switched or (runs_out and parting.way is not Way.PROTECTS):
         return None
     return Fate(parting, Verdict.STAYS, parting.value)
 

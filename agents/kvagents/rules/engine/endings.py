@@ -158,7 +158,7 @@ class Outlook:
         rule = self._next_text(path)
         if rule is None and state.life is Life.ENDED:
             return
-        outputs = set() if rule is None else {write.path for write in rule.writes}
+        outputs = set() if rule is None else _kept_outputs(rule, state)
         for parting in partings_of(path, state):
             if rule is None:
                 is_from_before_upgrade = state.life is None and path in self._paths
@@ -191,6 +191,13 @@ class Outlook:
     @cached_property
     def _timers(self) -> list[Rule]:
         return [rule for rule in self._rules.values() if rule.is_timer]
+
+
+def _kept_outputs(rule: Rule, state: State) -> set[Path]:
+    """Return the outputs that a new text keeps. An active rule gives up those that only its ``else`` still sets."""
+    if not state.active or rule.is_on_trial:
+        return {write.path for write in rule.writes}
+    return {write.path for write in rule.do_writes} if rule.is_state else set()
 
 
 def _unmoved(parting: Parting) -> Parting:

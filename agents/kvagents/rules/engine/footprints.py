@@ -104,13 +104,12 @@ def _switched_on(running: Running, outputs: Outputs) -> dict[Path, Setting]:
         off = _off_value(write, value) if rule.is_timer or value is True else None
         if off is None:
             continue
-        is_same_run = before is not None and (want is None or before.time >= state.runs[0].time)
-        if before is not None and before.is_timed and rule.is_timer and is_same_run:
+        is_same_run = before is not None and before.is_timed and (want is None or before.time >= state.runs[0].time)
+        if before is not None and is_same_run and rule.is_timer:
             settings[write.path] = before  # the timer that would end it may have left just now
             continue
-        is_timed_out = rule.is_timer and any(
-            other.rule.times_out(write.device) for other in outputs.writers(write.device)
-        )
+        writers = outputs.writers(write.device) if rule.is_timer else ()
+        is_timed_out = any(writer.rule.times_out(write.device) for writer in writers)
         settings[write.path] = _ending(running, write, value, off if is_timed_out or rule.follows_week else None)
         settings[write.path].is_timed = rule.is_timer
     return settings
@@ -221,9 +220,9 @@ def on_edit(running: Running, kept: Container[Path], facts: Facts) -> None:
     """Give up all outputs but the `kept` ones, and those that the rule has switched on and still sets."""
     state = running.state
     still_set = {write.path for write in running.rule.writes}
-    deferred = {write.path for write in running.rule.else_writes}
-    for settings, outputs in ((state.endings, still_set), (state.deferred, deferred)):
-        for path in settings.keys() - outputs:
+    set_by_else = {write.path for write in running.rule.else_writes}
+    for settings, outputs in ((state.endings, still_set), (state.deferred, set_by_else)):
+        for path in [path for path in settings if path not in outputs]:
             if (setting := settings.pop(path)).value is not None:
                 state.footprint[path] = setting
     for path, setting in state.footprint.items():
