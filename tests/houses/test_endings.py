@@ -9,13 +9,14 @@ import pytest
 from kvhouse.testing import ending_laws, play
 from kvhouse.testing.generate_endings import generate
 from kvhouse.testing.search import breaches
-from tests.houses.test_owners import ENDS, PAUSE, RULE, each_end, leak, live
+from tests.houses.test_owners import ENDS, RULE, each_end, leak, live
 
 pytestmark = pytest.mark.slow
 
 GUARD = "while: temp < 20, do: {out: false}, else: {out: true}"
 FREEZER = "while: temp > 20, do: {out: false}, else: {out: true}"
 HEATER = "while: temp < 20, do: {out: true}, else: {out: false}"
+PAUSE = f"change {RULE} {{paused: '2027-03-01T12:03:00Z'}}"
 RELAY = "relay home.out on bus"
 NUMBER = "setpoint home.out on bus"
 DEGREES = NUMBER + " {unit: °C}"
@@ -232,7 +233,7 @@ def test_a_guard_that_is_mended_closes_the_error_and_goes_on():
 
 @pytest.mark.parametrize("otherwise", ["{out: true}", "{restore: out}", "[20 s, {out: true}]"])
 @pytest.mark.parametrize(
-    "resume", ["run 8 min", f"restart rules/house\nchange {RULE} {{paused: '2027-01-01T00:00:00Z'}}"]
+    "resume", ["run 1 min", f"restart rules/house\nchange {RULE} {{paused: '2027-01-01T00:00:00Z'}}"]
 )
 def test_a_paused_rule_switches_nothing_on_until_the_pause_ends(otherwise, resume):
     live(
@@ -255,7 +256,7 @@ def test_a_guard_whose_cause_is_back_after_the_pause_keeps_the_pump_off():
         turn home.temp 30
         run 1 min
         turn home.temp 2
-        for 11 min expect real home.out = false
+        for 3 min expect real home.out = false
         turn home.temp 30
         within 9 s expect real home.out = true
     """
@@ -273,7 +274,7 @@ def test_a_paused_rule_leaves_its_freezer_on_and_says_so():
         for 2 min expect real home.out = true
         {LEFT}
         turn home.temp 2
-        run 8 min
+        run 1 min
         {QUIET}
     """
     assert said(live(FREEZER, story)) == ["home.out stays on"]
@@ -296,7 +297,7 @@ def test_a_person_can_open_the_main_once_the_leak_rule_is_off(lift, otherwise):
         {QUIET}
         turn home.leak false
         change {RULE} {{enabled: true}}
-        for 10 min expect real home.out = true
+        for 3 min expect real home.out = true
         turn home.leak true
         within 5 s expect real home.out = false
         """,
@@ -311,14 +312,14 @@ def test_a_leak_rule_that_comes_back_holds_again(lift):
         run 20 s
         set home.out true
         change {RULE} {{enabled: true}}
-        within 10 min expect real home.out = false
+        within 3 min expect real home.out = false
         try set home.out true
         for 20 s expect real home.out = false
     """
     leak("level: safety, while: leak, do: {out: false}", story)
 
 
-@pytest.mark.parametrize("wait", ["20 s", "11 min"])
+@pytest.mark.parametrize("wait", ["20 s", "3 min"])
 @pytest.mark.parametrize("otherwise", ["", ", else: {out: false}"])
 def test_a_paused_frost_rule_leaves_its_heater_on_until_it_is_warm(otherwise, wait):
     story = f"""
@@ -332,7 +333,7 @@ def test_a_paused_frost_rule_leaves_its_heater_on_until_it_is_warm(otherwise, wa
 
 
 def test_a_storm_rule_that_holds_again_after_a_pause_ends_as_usual():
-    story = f"{PAUSE}\nrun 11 min\nturn home.temp 30\nwithin 9 s expect real home.out = 100"
+    story = f"{PAUSE}\nrun 3 min\nturn home.temp 30\nwithin 9 s expect real home.out = 100"
     live("level: safety, while: temp < 5, do: {out: 0}, else: {out: 100}", story, out=f"{NUMBER}\nturn home.out 70")
 
 
