@@ -18,7 +18,12 @@ BUGS = {
         115, "edits_change_nothing_else", {f"{RULES}.runtime.runner._can_take_run": returns(False)}
     ),
     "a door that never moved is said to stay": Bug(
-        123, "edits_blame_only_unmoved_doors", {f"{RULES}.model.state.State.has_withheld": returns(False)}
+        123,
+        "edits_blame_only_unmoved_doors",
+        {
+            f"{RULES}.model.state.State.has_withheld": returns(False),
+            "kvagents.framework.toolbox.partings._is_own": returns(True),
+        },
     ),
 }
 

@@ -337,6 +337,13 @@ def test_a_storm_rule_that_holds_again_after_a_pause_ends_as_usual():
     live("level: safety, while: temp < 5, do: {out: 0}, else: {out: 100}", story, out=f"{NUMBER}\nturn home.out 70")
 
 
+@pytest.mark.parametrize("edit", [ENDS["deleted"], f"change {RULE} {{do: {{home.flag: true}}}}"])
+def test_a_safety_rule_leaves_a_pump_on_that_must_run(edit):
+    story = f"{edit}\nfor 20 s expect real home.out = true\n{LEFT}"
+    out = RELAY + " {fail_safe: true}\nrun 2 s\nset home.out false"
+    assert said(live("level: safety, while: temp < 5, do: {out: true}", story, out=out)) == ["home.out stays on"]
+
+
 def test_a_broken_leak_rule_keeps_its_hold():
     story = f"{ENDS['mistyped']}\nrun 20 s\ntry set home.out true\nfor 20 s expect real home.out = false"
     leak("level: safety, while: leak, do: {out: false}", story)

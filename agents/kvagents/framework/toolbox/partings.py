@@ -170,6 +170,8 @@ def _fate_of_hold(parting: Parting, state: PointState, point: Point, decision: D
     """Judge a safety hold, which is not a command. One that has been lifted lasts as its holder's manual change."""
     if decision.safety in parting.authors and parting.way is Way.RUNS:
         back = parting.end if decision.afterwards is None else decision.afterwards
+        if back is None and parting.value is True:
+            back = False
         if (end := last_value(parting._replace(end=back), point)) is not None:
             return Fate(parting, Verdict.MOVES, end)
     return _staying(parting, state) if (decision.safety or decision.by) in parting.authors else None

@@ -64,8 +64,6 @@ def parting_of(rule: Path, state: State, output: Path, setting: Setting) -> Part
         way = Way.PROTECTS
     elif setting.needs_owner:
         way = Way.RUNS
-        if end is None and setting.value is True:
-            end = False
     is_unfinished = (setting.is_temporary or setting.value is True) and setting.value != setting.end
     is_held = way in (Way.PROTECTS, Way.RUNS) and state.active
     return Parting(

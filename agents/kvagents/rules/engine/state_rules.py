@@ -20,6 +20,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
+from kvagents.framework.toolbox.partings import starts_nothing
 from kvagents.rules.arbitration import debts
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import delays, footprints, lapses
@@ -103,9 +104,13 @@ class StateRules:
             if not state.runs_devices:
                 running.activation.on_held_again()
             return
-        ends = ends_of(state, self._facts.describe)
-        writes = {write.path: write for write in running.rule.writes}
-        offs = tuple(replace(writes[path], value=setting.end) for path, setting in ends.items() if path in writes)
+        describe = self._facts.describe
+        ends = {path: setting.end for path, setting in ends_of(state, describe).items()}
+        for path, setting in state.footprint.items():
+            if setting.needs_owner and setting.value is True and starts_nothing(describe(path), True, False):
+                ends.setdefault(path, False)
+        writes = last_writes(running.rule.do)
+        offs = tuple(replace(writes[path], value=end) for path, end in ends.items() if path in writes)
         steps = [Step(acts=offs), *lapses.messages_of_else(running)]
         self.set_active(running, False, running.status.reason, now, steps)
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.toolbox.partings import defies_fail_safe
 from kvagents.rules.engine.engine import Engine
 from kvagents.rules.model.status import RuleError
 from kvagents.rules.parsing.rule import Rule
@@ -108,7 +109,8 @@ class Safety:
     def _must_learn_to_stay(self, hold: SafetyHold, rule: Rule) -> bool:
         """Return True while an agent would undo a hold that an edit has dropped. One of 1.0.0 never learns."""
         is_dropped = all(write.command != hold.src for write in rule.writes)
-        if not is_dropped or hold.value is True or not self._engine.would_undo(hold):
+        may_end = hold.value is True and not defies_fail_safe(self._engine.facts.describe(hold.src.parent), False)
+        if not is_dropped or may_end or not self._engine.would_undo(hold):
             return False
         now = anyio.current_time()
         return now < self._told_to_stay.setdefault(hold.path, now) + AGAIN_S
