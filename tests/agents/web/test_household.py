@@ -225,11 +225,11 @@ def test_saving_an_old_thermostat_mends_it_and_its_second_rule_follows_it(chromi
     web.ask("POST", "batch", {"writes": [{"path": "@.about.home.barn.temp", "delete": True}]})
 
 
-def test_a_rule_is_changed_in_the_form_of_its_recipe(tab, web):
+def test_a_rule_is_changed_in_the_form_of_its_recipe(own_tab, web):
     lamp = "home.lamp.light.switch"
     rule = {"use": {"device": lamp}, "during": "18:00..23:00", "do": {"device": True}, "else": {"device": False}}
     web.write({"agent.rules.shed.lamp": rule | {"zone": "UTC", "enabled": False}})
-    page = tab.open("#/rules/shed")
+    page = own_tab.open("#/rules/shed")
     button(page, "Edit shed.lamp").click()
     expect(page.get_by_label("From")).to_have_value("18:00")
     page.get_by_label("Until").fill("22:30")
