@@ -263,6 +263,22 @@ def test_a_guard_whose_cause_is_back_after_the_pause_keeps_the_pump_off():
     live("while: temp < 20, do: {out: false}, else: {restore: out}", story, out=f"{RELAY}\nrun 2 s\nset home.out true")
 
 
+def test_a_paused_rule_still_locks_and_moves_a_blind_but_raises_no_limit():
+    live(
+        "while: temp < 20, do: {home.blind: 60, lock: false, out: 6}, else: {home.blind: 0, lock: true, out: 16}",
+        f"""
+        within 15 s expect real home.lock = false
+        {PAUSE}
+        turn home.temp 30
+        within 20 s expect real home.lock = true
+        within 60 s expect real home.blind = 0
+        expect real home.out = 6
+        within 3 min expect real home.out = 16
+        """,
+        out=f"{NUMBER}\nblind home.blind on bus\nrelay home.lock on bus {{kind: lock}}\nturn home.lock true",
+    )
+
+
 def test_a_paused_guard_that_is_deleted_names_the_pump():
     live(GUARD, f"{PAUSE}\nturn home.temp 30\nrun 20 s\ndelete {RULE}\nwithin 9 s {LEFT}\nexpect real home.out = false")
 

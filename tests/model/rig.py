@@ -24,7 +24,8 @@ from kvagents.rules.model.state import State
 from kvnode.core.path import Path
 from kvnode.model.holds import Intent, Mark, SafetyHold, is_automatic
 from kvnode.model.outcomes import COMMANDS
-from kvnode.model.sources import Source
+from kvnode.model.points import Points
+from kvnode.model.sources import Source, source_of
 from tests.agents.rules.house import plan
 from tests.model.setups import HOLD_S, HOURS, OUTPUT, STEP_S, Device, Event, Setup
 
@@ -68,7 +69,7 @@ class Rig:
         self.moves: list[tuple[float, Point, Any]] = []
         """The values that the device is going to take, with their times."""
         self.writes: list[Any] = []
-        self.engine = Engine()
+        self.engine = _engine(self.points.values())
         self.machine: DeviceMachine | None = None
         self._put(Path(("home", "danger")), False)
         for rule in setup.rules:
@@ -177,7 +178,7 @@ class Rig:
 
     def _on_crash(self) -> None:
         states = {name: self.engine.state(rule.path).value() for name, rule in self.rules.items()}
-        self.engine = Engine()
+        self.engine = _engine(self.points.values())
         for point in self.points.values():
             self._show_record(point)
         for path, fact in self.tree.items():
@@ -379,16 +380,28 @@ def _point(device: Device, name: str, kind: str, value: Any) -> Point:
     return Point(path, Traits(path / ("set",), rules, profile, is_read=True, tells_absence=True), value)
 
 
-def _planned(setup: Setup, points) -> dict[str, Any]:
-    sources = {
+def _engine(points) -> Engine:
+    index = Points()
+    for path, source in _sources(points).items():
+        index.take(source_of(Path.parse(path)), source.value())
+    engine = Engine()
+    engine.facts.describe = {point.path: index.point(point.path) for point in points}.__getitem__
+    return engine
+
+
+def _sources(points) -> dict[str, Source]:
+    return {
         str(point.path): Source(
             "mqtt/bus", point.path, kind=point.traits.profile.kind, set=point.traits.src, accepts="level"
         )
         for point in points
     }
+
+
+def _planned(setup: Setup, points) -> dict[str, Any]:
     about: dict[str, Any] = {f"home.{rule.name}": "week" for rule in setup.rules if rule.form == "week"}
     if setup.device.is_entrance:
         about[OUTPUT] = {"entrance": True}
-    planned = plan(setup.entries(), {"zone": "UTC"}, sources, about)
+    planned = plan(setup.entries(), {"zone": "UTC"}, _sources(points), about)
     assert not planned.problems
     return {rule.name: rule for rule in planned.bindings.values()}

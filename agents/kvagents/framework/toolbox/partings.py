@@ -115,6 +115,12 @@ def starts_nothing(point: Point, value: Any, end: Any) -> bool:
     return end in (0, "off")
 
 
+def may_move_in_pause(point: Point, value: Any, end: Any) -> bool:
+    """Return True if a paused rule may take an output from `value` to `end`. It also locks, and moves a blind."""
+    is_choice = isinstance(end, str) and value != "off"
+    return is_choice or point.kind_name == "lock" or _profile(point).has_motor or starts_nothing(point, value, end)
+
+
 def defies_fail_safe(point: Point, value: Any) -> bool:
     """Return True if a value is the opposite of a switch's fail-safe value."""
     return isinstance(value, bool) and _fail_safe(point) is (not value)
