@@ -75,7 +75,7 @@ Partings = Mapping[Path, Collection[Parting]]
 
 
 class Verdict(Enum):
-    """What a parting does to its device."""
+    """The effect of a parting on its device."""
 
     MOVES = auto()
     STAYS = auto()
