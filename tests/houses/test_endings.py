@@ -142,6 +142,35 @@ def test_an_output_that_an_edit_drops_ends_alike(rule, value):
     assert said(journal) == [f"home.out stays {'on' if value == 'true' else 'off'}"]
 
 
+@pytest.mark.parametrize("otherwise", ["{out: true}", "[20 s, {out: true}]"])
+def test_a_typo_in_the_name_of_a_sensor_starts_nothing(otherwise):
+    story = f"""
+        change {RULE} {{while: tmep < 20}}
+        for 70 s expect real home.out = false
+        restart rules/house
+        change {RULE}_too {{rank: 1}}
+        for 40 s expect real home.out = false
+        {LEFT}
+        turn home.temp 30
+        change {RULE} {{while: temp < 20}}
+        within 30 s expect real home.out = true
+        within 9 s {QUIET}
+    """
+    live(f"while: temp < 20, do: {{out: false}}, else: {otherwise}", story, more=BYSTANDER)
+
+
+@pytest.mark.parametrize(
+    ("rule", "loss", "value"),
+    [
+        (HEATER, f"change {RULE} {{while: tmep < 20}}", "false"),
+        (GUARD, f"change {RULE} {{rank: 1}}\nrun 9 s\npower off meter", "true"),
+    ],
+    ids=["a typo still switches off", "a lost sensor still sets else"],
+)
+def test_a_rule_without_its_input_ends(rule, loss, value):
+    live(rule, f"{loss}\nwithin 3 min expect real home.out = {value}")
+
+
 def test_the_plan_names_an_output_that_only_else_still_sets():
     story = f"change {RULE} {{do: {{home.flag: true}}}}\nwithin 9 s expect real home.out = false"
     assert said(live(HEATER, story)) == ["home.out goes off"]

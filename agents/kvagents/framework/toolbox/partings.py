@@ -118,7 +118,8 @@ def starts_nothing(point: Point, value: Any, end: Any) -> bool:
 def may_move_in_pause(point: Point, value: Any, end: Any) -> bool:
     """Return True if a paused rule may take an output from `value` to `end`. It also locks, and moves a blind."""
     is_choice = isinstance(end, str) and value != "off"
-    return is_choice or point.kind_name == "lock" or _profile(point).has_motor or starts_nothing(point, value, end)
+    is_lock_or_blind = point.kind_name == "lock" or _profile(point).has_motor
+    return is_choice or is_lock_or_blind or starts_nothing(point, value, end)
 
 
 def defies_fail_safe(point: Point, value: Any) -> bool:
@@ -184,7 +185,7 @@ def _fate_of_hold(parting: Parting, state: PointState, point: Point, decision: D
 
 
 def _staying(parting: Parting, state: PointState) -> Fate | None:
-    """Name an output, unless it is known to have switched back, or will once its value is no longer renewed."""
+    """Name an output that stays. Skip it if it has switched back, or if its value will run out."""
     if parting.value is None or not parting.is_named:
         return None
     is_pending = state.result is not None and state.result.outcome is Outcome.PENDING

@@ -88,6 +88,11 @@ def partings_of(rule: Path, state: State) -> list[Parting]:
     return partings
 
 
+def deferred_partings(rule: Path, state: State) -> list[Parting]:
+    """Return the partings from the outputs that ``else`` has had to leave as they are."""
+    return [_unmoved(parting_of(rule, state, output, setting)) for output, setting in state.deferred.items()]
+
+
 def ends_of(state: State, describe: Describe) -> dict[Path, Setting]:
     """Return the outputs that a rule still sets if it is deleted, disabled or broken, each with that `end`."""
     settings = state.settings
@@ -171,7 +176,9 @@ class Outlook:
                 yield kept
 
     def _of_kept_output(self, rule: Rule, state: State, parting: Parting) -> Parting | None:
-        """Return the parting from an output that a rule still sets, if a pause or a missing timer takes its end."""
+        """Return the parting from an output that a rule still sets, if the rule cannot end it for now."""
+        if state.has_lapsed_by_edit and parting.output in state.deferred:
+            return _unmoved(parting)
         ending = state.endings.get(parting.output)
         if ending is not None and ending.is_timed:
             if ending.end is None:

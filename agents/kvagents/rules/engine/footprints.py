@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from kvagents.framework import is_number
-from kvagents.framework.toolbox.partings import starts_nothing
+from kvagents.framework.toolbox.partings import may_move_in_pause, starts_nothing
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.branches import certain_steps
@@ -42,12 +42,12 @@ def on_undo(running: Running, path: Path, value: Any) -> None:
 
 
 def on_deferred(running: Running, write: Write, value: Any, end: Any) -> None:
-    """Record that an output stays at `value`, because ``else`` may not give it `end` during a pause."""
+    """Record that an output stays at `value`, because ``else`` may not give it `end` yet."""
     running.state.deferred[write.path] = _ending(running, write, value, end)
 
 
 def take_deferred(running: Running) -> dict[Path, Setting]:
-    """Remove and return the settings that have waited for the end of a pause."""
+    """Remove and return the settings that a pause or an edit has put off."""
     deferred = running.state.deferred
     running.state.deferred = {}
     return deferred
@@ -104,10 +104,11 @@ def _switched_on(running: Running, outputs: Outputs) -> dict[Path, Setting]:
         off = _off_value(write, value) if rule.is_timer or value is True else None
         if off is None:
             continue
-        is_same_run = before is not None and before.is_timed and (want is None or before.time >= state.runs[0].time)
-        if before is not None and is_same_run and rule.is_timer:
-            settings[write.path] = before  # the timer that would end it may have left just now
-            continue
+        if rule.is_timer and before is not None and before.is_timed:
+            is_same_run = want is None or before.time >= state.runs[0].time
+            if is_same_run:
+                settings[write.path] = before  # the timer that would end it may have left just now
+                continue
         writers = outputs.writers(write.device) if rule.is_timer else ()
         is_timed_out = any(writer.rule.times_out(write.device) for writer in writers)
         settings[write.path] = _ending(running, write, value, off if is_timed_out or rule.follows_week else None)
@@ -207,13 +208,23 @@ def keep_sources(running: Running, sources: Mapping[Path, str]) -> None:
         running.state.footprint[path].source = source
 
 
-def on_resume(running: Running, now: datetime) -> None:
-    """Give up the outputs of a lapsed rule that have an end, since the delayed steps of its ``else`` are not stored."""
-    if running.state.lapsed:
-        for setting in running.state.footprint.values():
-            if setting.end is not None and not setting.is_dropped:
-                setting.is_dropped = True
-                setting.is_undo = not running.paused_until(now)  # a lost sensor may switch on, unlike an edit
+def on_resume(running: Running, facts: Facts, now: datetime) -> None:
+    """Give up the outputs of a lapsed rule that have an end, since the delayed steps of its ``else`` are not stored.
+
+    A lost sensor may switch on. After an edit or in a pause, such an end is deferred.
+    """
+    state = running.state
+    if not state.lapsed:
+        return
+    may_start = not state.is_edited and running.paused_until(now) is None
+    for path, setting in list(state.footprint.items()):
+        if setting.end is None or setting.is_dropped:
+            continue
+        if may_start or may_move_in_pause(facts.describe(path), setting.value, setting.end):
+            setting.is_dropped = True
+            setting.is_undo = True
+        else:
+            state.deferred[path] = state.footprint.pop(path)
 
 
 def on_edit(running: Running, kept: Container[Path], facts: Facts) -> None:

@@ -54,7 +54,7 @@ class Interruptions:
 
     def resume(self, running: Running, question: Path | None, now: datetime) -> None:
         """Take up the stored run of a rule. If the run cannot go on, withdraw the run's `question`."""
-        footprints.on_resume(running, now)
+        footprints.on_resume(running, self._facts, now)
         self.report_lost_time(running, now)
         self._resume(running, now)
         self._steps.note_ends(running, now)

@@ -115,7 +115,7 @@ class StateRules:
         self.set_active(running, False, running.status.reason, now, steps)
 
     def make_up(self, running: Running, now: datetime) -> None:
-        """Set the devices that ``else`` has had to leave in a pause, once the rule is known to have ended."""
+        """Set the devices that ``else`` has had to leave, once the rule is known to have ended."""
         state = running.state
         if state.lapsed or state.delay_began_at or running.status.is_in_doubt or running.run.steps:
             return

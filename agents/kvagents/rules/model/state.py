@@ -394,7 +394,7 @@ class State:
     endings: dict[Path, Setting] = field(default_factory=dict, metadata=stored("endings", _SETTINGS, _times_of_each))
     """``footprints``: what else the rule sets if it is taken out now. These take precedence over the footprint."""
     deferred: dict[Path, Setting] = field(default_factory=dict, metadata=stored("deferred", _SETTINGS, _times_of_each))
-    """``footprints``: the values of ``else`` that wait for the end of a pause. Invariant: an active rule has none."""
+    """``footprints``: the values of ``else`` that a pause or an edit holds back. Invariant: an active rule has none."""
     fingerprint: Fingerprint | None = field(default=None, metadata=stored("fingerprint", _FINGERPRINT, None))
     """``carrying``: the fingerprint of the text that this state belongs to."""
     repeat: PendingSteps | None = field(default=None, metadata=stored("repeat", _STEPS, _next_repetition))
@@ -421,6 +421,11 @@ class State:
     def runs_devices(self) -> bool:
         """True for a safety rule that has switched something on, which only the rule switches off again."""
         return any(setting.needs_owner for setting in self.footprint.values())
+
+    @property
+    def has_lapsed_by_edit(self) -> bool:
+        """True if the condition has had no result since an edit, as after a typo in the name of a sensor."""
+        return self.lapsed and self.is_edited
 
     def is_replaced(self, output: Path) -> bool:
         """Return True if another rule has set the device of an output since this one did."""
