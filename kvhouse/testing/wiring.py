@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
+from .opposites import Mirror
+
 Role = Literal[
     "relay",
     "action",
@@ -49,6 +51,8 @@ class Channel:
     moves: list[Move] = field(default_factory=list)
     ignored: list[Move] = field(default_factory=list)
     """The writes that the agent has sent, and that the device has lost or refused."""
+    mirror: Mirror | None = None
+    """Set if its values are the opposites of those in the original house; see :mod:`.mirrors`."""
 
     @property
     def value(self) -> Any:
