@@ -27,13 +27,17 @@ from kvnode.testing.console import add_seed_options, command_parser, each_seed, 
 
 from . import (
     generate_ailments,
+    generate_chatter,
     generate_derived,
     generate_edits,
     generate_endings,
+    generate_gaps,
     generate_gateways,
     generate_mechanisms,
     generate_meetings,
+    generate_meters,
     generate_owners,
+    generate_restarts,
     generate_rivals,
     generate_sites,
     generate_standbys,
@@ -63,6 +67,10 @@ _ALL_FAMILIES: Final = _FAMILIES | {
     "edits": generate_edits.generate,
     "owners": generate_owners.generate,
     "endings": generate_endings.generate,
+    "meters": generate_meters.generate,
+    "gaps": generate_gaps.generate,
+    "chatter": generate_chatter.generate,
+    "restarts": generate_restarts.generate,
     "sites": generate_sites.generate,
 }
 

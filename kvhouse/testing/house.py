@@ -381,6 +381,16 @@ class House:
         channel = self.channel(path)
         await self.devices[channel.device].turn(channel, value)
 
+    async def bounce(self, path: str, count: int, interval_s: float) -> None:
+        """Change a contact `count` times."""
+        for _ in range(count):
+            await self.turn(path, not self.channel(path).value)
+            await anyio.sleep(interval_s)
+
+    def hosts_running(self, agent: str) -> list[str]:
+        """Return the hosts that have an instance of an agent, such as ``rules/house``."""
+        return [host for host in self.nodes if f"{agent}@{host}" in self.programs]
+
     def move_phone(self, address: str, *, is_home: bool) -> None:
         """Let a phone join the place ``wifi``, or leave it. Raises ValueError."""
         if IPv4Address(address) not in SUBNET:

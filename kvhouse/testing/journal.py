@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal, NamedTuple
 
-from .wiring import Channel
+from .conditions import Condition
+from .wiring import Channel, Move
 
 RECOVERY_S: Final = 40.0
 """The time that a house gets to recover from a fault, plus half the fault's length because retries back off."""
@@ -47,6 +48,15 @@ class Version(NamedTuple):
     value: Any
     end: Any
     seconds: float
+
+
+class Sum(NamedTuple):
+    """A value that a rule computes: what a `meter` has counted in the last period."""
+
+    path: str
+    meter: str
+    period_s: float
+    added_at: float
 
 
 class Command(NamedTuple):
@@ -186,6 +196,25 @@ class Journal:
     """When each of these outputs lost its only rule, by the next edit."""
     unfinished: set[str] = field(default_factory=set)
     """Those of them that the rule would still have set back."""
+    conditions: list[Condition] = field(default_factory=list)
+    """The rules on several switches."""
+    sums: list[Sum] = field(default_factory=list)
+    rules_began_at: float = 0.0
+    """When the rules' agent was added."""
+    stops: list[tuple[float, float]] = field(default_factory=list)
+    """When each orderly stop was requested, and when it was complete."""
+    unrelated_edits: list[float] = field(default_factory=list)
+    """The times of the edits that have no bearing on any output."""
+
+    def history_of(self, path: str) -> Channel:
+        """Return an input's channel. A value without a device gets one from people's commands, on their host."""
+        if path in self.channels:
+            return self.channels[path]
+        commands = [command for command in self.commands if command.path == path]
+        if not commands:
+            raise LookupError(f"{path} is neither wired nor set by a step")
+        moves = [Move(command.time, command.value, "hand") for command in commands]
+        return Channel(path, "contact", commands[0].host, 0, {}, moves)
 
     def is_edited(self, output: str) -> bool:
         """Return True for an output of an edited rule, which has laws of its own."""

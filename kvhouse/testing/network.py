@@ -88,6 +88,8 @@ class Network:
         """The suspended places, each with the time at which it fell asleep."""
         self.delay_s: Final[dict[str, float]] = {}
         """The extra time that data from each slow place takes, and that each slow program takes to read its node."""
+        self.latency_s = 0.0
+        """The time that data takes between two programs of one place. It is not a fault."""
         self.bytes_per_s: Final[dict[str, int]] = {}
         """The rate at which each host with a narrow link receives over TCP, on each connection."""
         self.loss: Final[dict[str, float]] = {}
@@ -252,6 +254,8 @@ class Network:
         here, there = end.owner.place, peer.owner.place
         if here == there and end.owner.name in self.delay_s and not end.owner.is_dead:
             return self._has_waited(end, self.delay_s[end.owner.name], now)
+        if here == there and self.latency_s and not end.owner.is_dead:
+            return self._has_waited(end, self.latency_s, now)
         if here == there or end.owner.is_dead:
             return True
         if not self.connects(here, there) and not self._cuts.get(frozenset((here, there))):

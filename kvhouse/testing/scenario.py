@@ -12,6 +12,7 @@ from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from itertools import islice
 from typing import Any, Final, TypeVar, cast
 
 import anyio
@@ -27,6 +28,8 @@ from kvnode.model.outcomes import Outcome
 from . import (
     assurance_laws,
     cause_laws,
+    change_laws,
+    chatter_laws,
     derived_laws,
     device_laws,
     edit_laws,
@@ -40,15 +43,18 @@ from . import (
     owner_laws,
     ownership,
     people,
+    reading_laws,
+    restart_laws,
     silence_laws,
     trial_laws,
 )
 from .commanding import Servers
+from .conditions import parse_condition
 from .controller import Controller
 from .devices import SimulatedDevice
 from .explanations import told_by_logbook
 from .house import NOON, House, run_house
-from .journal import RESTORE, Command, Form, Journal, Rule, Version
+from .journal import RESTORE, Command, Form, Journal, Rule, Sum, Version
 from .laws import COMMAND_AGE_S, Broken, broken_laws
 from .network import ROUTER
 from .observe import active_rules, faults_of, hosts_of, look_at, open_errors, recorded
@@ -66,7 +72,10 @@ CHECK: Final = "check laws"
 CHECK_ASSURANCES: Final = "check assurances"
 CHECK_OWNERS: Final = "check owners"
 CHECK_ENDINGS: Final = "check endings"
+CHECK_DEFAULTS: Final = "check defaults"
 RULES: Final = "agent.rules.house"
+DEFAULT_LAWS: Final = (*reading_laws.LAWS, *change_laws.LAWS, *chatter_laws.LAWS, *restart_laws.LAWS)
+"""The laws of readings, late changes, chatter and restarts. They apply to all families of houses."""
 MORE_LAWS: Final = (
     *cause_laws.LAWS,
     *failover_laws.LAWS,
@@ -255,6 +264,8 @@ class _Player:
     async def _agent(self, kind: str, name: str, hosts: str) -> None:
         for host in hosts.split():
             await self._house.add_agent(self._kinds.get(kind, kind), name, host)
+        if kind == "rules":
+            self.journal.rules_began_at = self._house.age_s
 
     @_step("entry NAME TEXT")
     async def _entry(self, path: str, value: str) -> None:
@@ -315,6 +326,22 @@ class _Player:
             entry["else"] = {RESTORE: output} if otherwise == RESTORE else {output: rule.otherwise}
         await self._add_rule(rule, entry)
 
+    @_step("rule NAME becomes NAME (while|when) TEXT[, else NAME][, (safety)]")
+    async def _becomes(
+        self, output: str, value: str, form: str, text: str, otherwise: str | None, safety: str | None
+    ) -> None:
+        self._house.channel(output)
+        rule = parse_condition(output, _value(value), form, text, _value(otherwise or ""), is_safety=bool(safety))
+        self.journal.conditions.append(rule)
+        await self._house.load({f"{RULES}.condition{len(self.journal.conditions)}": rule.entry()})
+
+    @_step("add up NAME over TIME as NAME")
+    async def _add_up(self, meter: str, period: str, path: str) -> None:
+        self._house.channel(meter)
+        self.journal.sums.append(Sum(path, meter, parse_duration(period), self._house.age_s))
+        entry = {"compute": {path: f"change_over({meter}, {period})"}}
+        await self._house.load({f"{RULES}.sum{len(self.journal.sums)}": entry})
+
     async def _add_rule(self, rule: Rule, entry: dict[str, Any]) -> None:
         self._house.channel(rule.output)
         self._house.channel(rule.input)
@@ -345,6 +372,10 @@ class _Player:
         if unfinished:
             self.journal.unfinished.add(path)
         self.journal.orphaned_at[self._house.channel(path).path] = self._house.age_s
+
+    @_step("latency TIME")
+    async def _latency(self, delay: str) -> None:
+        self._house.network.latency_s = parse_duration(delay)
 
     @_step("listen to NAME")
     async def _listen(self, path: str) -> None:
@@ -379,7 +410,8 @@ class _Player:
         if hosts := self._awake_hosts():
             with suppress(KvError):
                 host = hosts[len(self.journal.looks) % len(hosts)]
-                self.journal.looks.append(await look_at(self._house, host, self.journal.derived))
+                computed = [*self.journal.derived, *(total.path for total in self.journal.sums)]
+                self.journal.looks.append(await look_at(self._house, host, computed))
 
     @_step("turn NAME TEXT")
     async def _turn(self, path: str, value: str) -> None:
@@ -404,6 +436,15 @@ class _Player:
     @_step("pulse NAME COUNT times")
     async def _pulse(self, path: str, count: str) -> None:
         await self._house.turn(path, self._house.channel(path).value + int(count))
+
+    @_step("bounce NAME COUNT times every TIME")
+    async def _bounce(self, path: str, count: str, interval: str) -> None:
+        await self._house.bounce(path, int(count), parse_duration(interval))
+
+    @_step("unrelated TEXT")
+    async def _unrelated(self, line: str) -> None:
+        self.journal.unrelated_edits.append(self._house.age_s)
+        await self._dispatch(line)
 
     @_step("try TEXT")
     async def _try(self, line: str) -> None:
@@ -586,10 +627,16 @@ class _Player:
         if verb == "kill":
             program.kill()
         elif verb != "start":
-            await program.stop()
+            await self._stop_in_order(program.stop)
         self._note_faults()
         if verb in ("start", "restart"):
             await self._house.start(name)
+
+    async def _stop_in_order(self, stop: Callable[[], Awaitable[None]]) -> None:
+        requested_at = self._house.age_s
+        await stop()
+        self._note_faults()
+        self.journal.stops.append((requested_at, self._house.age_s))
 
     @_step("NAME redials after TIME")
     async def _redial(self, name: str, pause: str) -> None:
@@ -597,7 +644,7 @@ class _Player:
 
     @_step("shut down NAME")
     async def _shut_down(self, host: str) -> None:
-        await self._house.shut_down(host)
+        await self._stop_in_order(partial(self._house.shut_down, host))
 
     @_step("power (off|on) TEXT")
     async def _power(self, state: str, names: str) -> None:
@@ -731,9 +778,19 @@ class _Player:
     async def _check_endings(self) -> None:
         self._check_only(ending_laws.LAWS)
 
+    @_step(CHECK_DEFAULTS)
+    async def _check_defaults(self) -> None:
+        self._check_only((*DEFAULT_LAWS, *edit_laws.LAWS, *assurance_laws.LAWS))
+
+    def _note_hosts(self) -> None:
+        for name, kind in self.journal.kinds.items():
+            self.journal.hosts_of[name] = self._house.hosts_running(f"{kind}/{name}")
+        self.journal.rule_hosts = self._house.hosts_running("rules/house")
+
     def _check_only(self, laws: Sequence[Callable[[Journal], Iterable[str]]]) -> None:
+        self._note_hosts()
         self.journal.end = anyio.current_time()
-        if broken := [Broken(law.__name__, text) for law in laws for text in law(self.journal)]:
+        if broken := [Broken(law.__name__, text) for law in laws for text in islice(law(self.journal), 1)]:
             raise LawsBroken(broken, self.journal)
 
     @_step(CHECK)
@@ -751,11 +808,7 @@ class _Player:
         for path, channel in journal.channels.items():
             if channel.role in ("relay", "action", "setpoint") and "turn" not in channel.attributes:
                 journal.outcomes[path] = await self._outcome(path)
-        for name, kind in journal.kinds.items():
-            journal.hosts_of[name] = [
-                host for host in self._house.nodes if f"{kind}/{name}@{host}" in self._house.programs
-            ]
-        journal.rule_hosts = [host for host in self._house.nodes if f"rules/house@{host}" in self._house.programs]
+        self._note_hosts()
         if any(name.startswith("series/") for name in self._house.programs):
             journal.recorded = await recorded(self._house)
             journal.logbook = await told_by_logbook(self._house)
