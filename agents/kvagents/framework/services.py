@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine, MutableMapping
+from collections.abc import Awaitable, Callable, MutableMapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
 from weakref import WeakValueDictionary
 
 import anyio
 import anyio.lowlevel
-from anyio.abc import TaskGroup
 
 from kvagents.framework.claims.membership import Membership
 from kvagents.framework.driving.outputs import Outputs
@@ -34,20 +32,13 @@ class Life:
 
     def __init__(self) -> None:
         self.is_over = False
-        self._tasks: TaskGroup | None = None
-
-    def start_soon(self, task: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run a task until it returns or the agent shuts down."""
-        if self._tasks is not None and not self.is_over:
-            self._tasks.start_soon(task)
 
     async def run(self) -> None:
         """Wait for the agent to shut down."""
-        async with anyio.create_task_group() as self._tasks:
-            try:
-                await anyio.sleep_forever()
-            finally:
-                self.is_over = True
+        try:
+            await anyio.sleep_forever()
+        finally:
+            self.is_over = True
 
 
 @dataclass(frozen=True, slots=True)

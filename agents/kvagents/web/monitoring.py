@@ -7,6 +7,7 @@ from typing import Final
 import anyio
 from aiohttp import web
 
+from kvagents.web.meter_totals import MeterTotals
 from kvagents.web.reading_metrics import metrics_of_readings, readings_in
 from kvagents.web.visitors import Visitor, Visitors
 from kvnode.client import Client, KvError, Reading
@@ -17,7 +18,7 @@ from kvnode.data.text.prometheus import CONTENT_TYPE, render
 ANSWER_S: Final = 5.0
 
 
-def add_routes(app: web.Application, kv: Client, visitors: Visitors) -> None:
+def add_routes(app: web.Application, kv: Client, visitors: Visitors, totals: MeterTotals) -> None:
     """Add ``/healthz`` and ``/metrics``. `kv` is the server's own connection."""
 
     async def health(request: web.Request) -> web.Response:
@@ -28,14 +29,15 @@ def add_routes(app: web.Application, kv: Client, visitors: Visitors) -> None:
 
     async def metrics(request: web.Request) -> web.Response:
         visitor = await visitors.of(request)
-        text = await visitor.kv.inspection.metrics() + await _readings(visitor)
+        text = await visitor.kv.inspection.metrics() + await _readings(visitor, totals)
+        await totals.save_dips()
         return web.Response(body=text.encode(), headers={"Content-Type": CONTENT_TYPE})
 
     app.router.add_get("/healthz", health)
     app.router.add_get("/metrics", metrics)
 
 
-async def _readings(visitor: Visitor) -> str:
+async def _readings(visitor: Visitor, totals: MeterTotals) -> str:
     """Read on the visitor's own connection, so that the node leaves out all that they may not read."""
     index = visitor.feeds.index()
     with index.used():
@@ -44,7 +46,7 @@ async def _readings(visitor: Visitor) -> str:
         for top in {Path(path[:1]) for path in values}:
             async with visitor.kv.tree(top) as rows:
                 values |= {row.path: row async for row in rows if row.path in values}
-        return render(metrics_of_readings(index.points, index.devices, values, SYSTEM.now()))
+        return render(metrics_of_readings(index.points, index.devices, values, SYSTEM.now(), totals))
 
 
 async def _is_well(kv: Client) -> bool:

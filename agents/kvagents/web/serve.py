@@ -25,6 +25,7 @@ from kvagents.web.app import make_app
 from kvagents.web.assets import Assets, installed_pages
 from kvagents.web.certificate import CertificateError, context_of
 from kvagents.web.guard import Guard, name_of
+from kvagents.web.meter_totals import MeterTotals
 from kvagents.web.phones import Phones
 from kvagents.web.remembered import Remembered
 from kvagents.web.tls_site import listening_socket, serve_tls
@@ -101,7 +102,9 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
             if not is_open and options.data is not None and not options.hosts:
                 phones = Phones(options.data, visitors, build, tasks)
             app = build(guard=guard, is_https=context is not None, phones=phones)
-            monitoring.add_routes(app, kv, visitors)
+            totals = MeterTotals(options.data)
+            await totals.load()
+            monitoring.add_routes(app, kv, visitors, totals)
             runner = web.AppRunner(app, access_log=None, shutdown_timeout=CLOSING_S, handler_cancellation=True)
             try:
                 url = await _listen(runner, options.listen, context, tasks, stack)
@@ -115,6 +118,7 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
                 with anyio.CancelScope(shield=True):
                     await visitors.close()
                     await runner.cleanup()
+                    await totals.save()
                 tasks.cancel_scope.cancel()
 
 

@@ -271,14 +271,14 @@ async def test_the_mirror_deletes_only_what_it_wrote(node, gx):
         await agent.until("one.gx.tank.20.Note", "mine")
 
 
-async def test_the_mirror_keeps_a_total_that_reads_zero(node, gx):
+async def test_the_mirror_shows_a_total_that_reads_zero(node, gx):
     entries = {"": {"bus": gx.bus, "dest": "total.gx"}}
     async with live_agent(Dbus(), node, entries, name="total") as agent:
         await agent.until("total.gx.battery.512.Soc", bool)
         for total, soc in ((900.0, 11), (0.0, 12), (0.0, 13)):
             gx.update("battery", {"/Ac/Energy/Forward": total, "/Soc": soc})
             await agent.until("total.gx.battery.512.Soc", soc)
-        assert (await agent.kv.get("total.gx.battery.512.Ac.Energy.Forward")).value == 900
+        assert (await agent.kv.get("total.gx.battery.512.Ac.Energy.Forward")).value == 0
 
 
 async def test_losing_the_node(node, gx):

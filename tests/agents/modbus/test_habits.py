@@ -40,6 +40,17 @@ async def test_an_inverter_is_read_wherever_its_models_are(device, base, model, 
         assert not world.kv.errors()
 
 
+@pytest.mark.parametrize(("model", "length", "offset", "type"), [(113, 60, 32, "f32"), (701, 153, 19, "u64")])
+async def test_a_sleeping_inverters_total_of_zero_is_not_available(device, model, length, offset, type):
+    total = device.chain((1, 66), (model, length))[model] + offset
+    device.put(total, 12_000_000, type)
+    async with running(pv=PV) as world:
+        assert world.kv.at("pv.energy") == 12_000
+        device.put(total, 0, type)
+        await anyio.sleep(130)
+        assert world.kv.at("pv.energy") == 12_000
+
+
 @pytest.mark.parametrize("name", ["sunspec-inverter", "sunspec-meter", "solaredge", "sunspec-hybrid"])
 async def test_a_description_that_does_not_fit_is_refused(device, name):
     device.chain((1, 66), (11, 13), (12, 98))

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from contextlib import closing, suppress
 from datetime import UTC, datetime
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ from urllib.parse import urlencode
 
 import pytest
 
+from kvagents.web.meter_totals import MeterTotals
 from kvagents.web.reading_metrics import metrics_of_readings, readings_in
 from kvnode.data.text.prometheus import render
 from kvnode.model.device_model import find_devices
@@ -82,12 +84,22 @@ def test_a_monitor_that_may_only_read_errors_gets_no_reading(web, admin):
     assert "kvnode_reading" not in text
 
 
+def ask_prometheus(address, expression):
+    with suppress(ConnectionError), closing(HTTPConnection(address)) as connection:
+        connection.request("GET", f"/api/v1/query?{urlencode({'query': expression})}")
+        with connection.getresponse() as answer:
+            if answer.status == 200:
+                return [(row["metric"], row["value"][1]) for row in json.load(answer)["data"]["result"]]
+    return []  # it is still starting
+
+
 def of_every_kind():
     points, now = Points(), datetime.now(UTC)
     for name in kinds():
         points.take(P(f"@.about.home.{name}"), {"kind": name})
     written = SimpleNamespace(value=1, time=now, author="", until=None, expired=False)
-    return metrics_of_readings(points, find_devices(points), dict.fromkeys(readings_in(points), written), now)
+    values = dict.fromkeys(readings_in(points), written)
+    return metrics_of_readings(points, find_devices(points), values, now, MeterTotals())
 
 
 def test_every_kind_has_a_name_of_its_own():
@@ -107,15 +119,7 @@ def test_prometheus_scrapes_the_readings_with_the_configuration_of_the_manual(we
     shutil.copy(docs / "monitoring/kvnode.rules.yml", tmp_path)
     (tmp_path / "token.txt").write_text(admin.add("monitor", GRANTS) + "\n")
     address = f"127.0.0.1:{free_port()}"
-
-    def query(expression):
-        with suppress(ConnectionError), closing(HTTPConnection(address)) as connection:
-            connection.request("GET", f"/api/v1/query?{urlencode({'query': expression})}")
-            with connection.getresponse() as answer:
-                if answer.status == 200:
-                    return [(row["metric"], row["value"][1]) for row in json.load(answer)["data"]["result"]]
-        return []  # it is still starting
-
+    query = partial(ask_prometheus, address)
     files = (f"--config.file={tmp_path}/prometheus.yml", f"--storage.tsdb.path={tmp_path}/data")
     with running("prometheus", *files, f"--web.listen-address={address}"):
         temperatures = "max without (instance, job) (kvnode_reading_temperature_celsius)"

@@ -8,7 +8,7 @@ notes: >
 defaults: {optional: true}
 points:
   power: {sunspec: ["inverter:W", "701:W"], optional: false, kind: power}
-  energy: {sunspec: ["inverter:WH", "701:TotWhInj"], scale: 0.001, kind: energy}
+  energy: {sunspec: ["inverter:WH", "701:TotWhInj"], missing: 0, scale: 0.001, kind: energy}
   current: {sunspec: ["inverter:A", "701:A"], kind: current}
   current.l1: {sunspec: ["inverter:AphA", "701:AL1"], kind: current}
   current.l2: {sunspec: ["inverter:AphB", "701:AL2"], kind: current}

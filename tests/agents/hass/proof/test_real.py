@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from tests.agents.hass.proof.house import NAME, PORT, House
 from tests.agents.hass.proof.install import RELEASES, install
 from tests.agents.hass.proof.network import only_loopback
 from tests.agents.hass.proof.server import HomeAssistant, name_hosts
+from tests.support.meters import STORIES
 
 pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(1_800)]
 COVER_CAN_STOP = 8
@@ -178,6 +180,24 @@ def test_a_settable_meter_reaches_the_energy_dashboard(house: House, hass: HomeA
 
     hass.call("number.set_value", meter, value=1_200_100)
     house.wait_for(f"{meter}.set", 1_200_100)
+
+
+def test_the_statistics_book_what_the_meters_have_counted(house: House, hass: HomeAssistant):
+    start = datetime.now(UTC) - timedelta(minutes=5)
+    for name, story in STORIES.items():
+        path = f"home.meters.{name}"
+        for reading in story.readings:
+            house.add(path, reading, story.kind)
+            is_skipped = reading == 0 and story.kind != "count"
+            hass.shows({path: "unknown" if is_skipped else str(reading)})
+    gains = {hass.entity(f"home.meters.{name}"): story.gain for name, story in STORIES.items()}
+
+    def booked() -> dict[str, float]:
+        asked = {"start_time": start.isoformat(), "statistic_ids": list(gains), "period": "5minute", "types": ["sum"]}
+        statistics = hass.command("recorder/statistics_during_period", **asked)
+        return {entity: rows[-1]["sum"] for entity, rows in statistics.items()}
+
+    hass.until(lambda: booked() == pytest.approx(gains), patience_s=700)  # they are compiled every five minutes
 
 
 def test_buttons_and_choices(house: House, hass: HomeAssistant):
