@@ -8,7 +8,7 @@ from typing import Final
 from .change_laws import inputs_of, sole_rules
 from .conditions import Condition
 from .journal import Journal
-from .laws import POLL_S, REACTION_S
+from .laws import POLL_S, REACTION_S, ROUNDING_S
 
 MOST_PER_S: Final = 4
 JITTER_S: Final = 0.1
@@ -34,7 +34,7 @@ def followers_end_with_newest(journal: Journal) -> Iterator[str]:
         for is_true, value in ((True, rule.value), (False, rule.otherwise)):
             for span in rule.spans(inputs, is_true=is_true):
                 due = span.begin + REACTION_S
-                end = min(span.end, journal.end, due + REACTION_S)
+                end = min(span.end - ROUNDING_S, journal.end, due + REACTION_S)
                 if span.begin < journal.rules_began_at or end <= due:
                     continue
                 if _is_undisturbed(journal, rule, span.begin, end) and set(output.between(due, end)) != {value}:

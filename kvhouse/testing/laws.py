@@ -36,6 +36,8 @@ DIALS_PER_S: Final = 1.0
 REDIALS: Final = 60
 """The quick attempts at the start of one outage, before the pauses have grown."""
 
+Law = Callable[[Journal], Iterator[str]]
+
 
 class Broken(NamedTuple):
     """A breach of a law."""
@@ -200,7 +202,7 @@ def retries_end(journal: Journal) -> Iterator[str]:
             yield f"{program} has dialled {count} times in {journal.end:.0f} s"
 
 
-LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
+LAWS: Final[tuple[Law, ...]] = (
     holds_hold,
     interlocks_hold,
     limits_hold,
@@ -213,9 +215,14 @@ LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
 )
 
 
-def broken_laws(journal: Journal, more: Iterable[Callable[[Journal], Iterator[str]]] = ()) -> list[Broken]:
+def broken_laws(journal: Journal, more: Iterable[Law] = ()) -> list[Broken]:
     """Return the first breach of each law, including `more` laws."""
-    return [Broken(law.__name__, text) for law in (*LAWS, *more) if (text := next(law(journal), None))]
+    return first_breaches(journal, (*LAWS, *more))
+
+
+def first_breaches(journal: Journal, laws: Iterable[Law]) -> list[Broken]:
+    """Return the first breach of each of these laws."""
+    return [Broken(law.__name__, text) for law in laws if (text := next(law(journal), None))]
 
 
 def _channels(journal: Journal, *roles: str) -> list[Channel]:

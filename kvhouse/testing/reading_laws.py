@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final
 
-from .journal import Journal, Sum
-from .laws import REACTION_S, _channels
+from .journal import Journal
+from .laws import REACTION_S, _channels, _edges
 from .wiring import Channel
 
-SUM_AGE_S: Final = 20.0
-"""A sum may be this old, since a rule computes it again only at intervals while its meter stands still."""
+SUM_AGE_S: Final = 60.0
+"""While its meter stands still, a rule computes a sum again only at this interval."""
 _ROUNDING: Final = 1e-6
 
 
@@ -33,11 +33,15 @@ def tree_holds_last_report(journal: Journal) -> Iterator[str]:
 def zeros_change_no_sum(journal: Journal) -> Iterator[str]:
     """A rule's ``change_over`` is what the meter has counted in that period, as if it had never read zero."""
     for total in journal.sums:
-        steps = list(_steps(journal.channels[total.meter]))
+        meter = journal.channels[total.meter]
+        steps = list(_steps(meter))
         for look in journal.looks:
-            if look.time < total.added_at + total.period_s + SUM_AGE_S:
+            oldest = _computed_since(meter, look.time) - total.period_s - REACTION_S
+            if oldest < max(total.added_at, journal.rules_began_at):  # the period may not be recorded yet
                 continue
-            least, most = _bounds(total, steps, look.time)
+            newest = look.time - total.period_s + REACTION_S
+            least = sum(size for time, size in steps if newest < time < look.time - REACTION_S)
+            most = sum(size for time, size in steps if oldest < time <= look.time)
             shown = look.values.get(total.path)
             if shown is None or not least - _ROUNDING <= shown <= most + _ROUNDING:
                 yield f"{total.path} is {shown} at {look.time:.1f} s, but {total.meter} counted {least:g} to {most:g}"
@@ -54,9 +58,7 @@ def _steps(meter: Channel) -> Iterator[tuple[float, float]]:
         yield reading.time, reading.value if has_restarted else reading.value - before.value
 
 
-def _bounds(total: Sum, steps: list[tuple[float, float]], now: float) -> tuple[float, float]:
-    """Return the sum of the steps that are surely in the period, and of all that may be."""
-    begin = now - total.period_s
-    sure = [size for time, size in steps if begin + REACTION_S < time < now - REACTION_S]
-    possible = [size for time, size in steps if begin - SUM_AGE_S < time <= now]
-    return sum(sure), sum(possible)
+def _computed_since(meter: Channel, now: float) -> float:
+    """Return the earliest time at which the sum that is shown `now` can have been computed."""
+    changes = [edge.time for edge in _edges(meter) if edge.time < now - REACTION_S]
+    return max([now - SUM_AGE_S, *changes])

@@ -12,7 +12,6 @@ from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import islice
 from typing import Any, Final, TypeVar, cast
 
 import anyio
@@ -55,7 +54,7 @@ from .devices import SimulatedDevice
 from .explanations import told_by_logbook
 from .house import NOON, House, run_house
 from .journal import RESTORE, Command, Form, Journal, Rule, Sum, Version
-from .laws import COMMAND_AGE_S, Broken, broken_laws
+from .laws import COMMAND_AGE_S, LAWS, Broken, Law, first_breaches
 from .network import ROUTER
 from .observe import active_rules, faults_of, hosts_of, look_at, open_errors, recorded
 from .programs import Program, Site
@@ -787,11 +786,16 @@ class _Player:
             self.journal.hosts_of[name] = self._house.hosts_running(f"{kind}/{name}")
         self.journal.rule_hosts = self._house.hosts_running("rules/house")
 
-    def _check_only(self, laws: Sequence[Callable[[Journal], Iterable[str]]]) -> None:
+    def _check_only(self, laws: Iterable[Law]) -> None:
         self._note_hosts()
         self.journal.end = anyio.current_time()
-        if broken := [Broken(law.__name__, text) for law in laws for text in islice(law(self.journal), 1)]:
-            raise LawsBroken(broken, self.journal)
+        self._judge(laws)
+
+    def _judge(self, laws: Iterable[Law]) -> None:
+        # The end of the run cuts the power of all devices, which is not part of their history.
+        self.judged = replace(self.journal, channels=deepcopy(self.journal.channels))
+        if broken := first_breaches(self.judged, laws):
+            raise LawsBroken(broken, self.judged)
 
     @_step(CHECK)
     async def _check(self) -> None:
@@ -815,8 +819,4 @@ class _Player:
         journal.last_looks = [await look_at(self._house, host) for host in self._house.nodes]
         journal.active_rules = await active_rules(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
-        # The end of the run cuts the power of all devices, which is not part of their history.
-        journal = replace(journal, channels=deepcopy(journal.channels))
-        self.judged = journal
-        if broken := broken_laws(journal, MORE_LAWS):
-            raise LawsBroken(broken, journal)
+        self._judge((*LAWS, *MORE_LAWS))
