@@ -17,7 +17,8 @@ import msgspec
 
 from kvhouse.files.model import House
 from kvhouse.host import founding
-from kvhouse.host.hosts import Layout, Options, name_of, root_of
+from kvhouse.host.hosts import Layout, Options, Settings, name_of, root_of
+from kvhouse.host.inheritance import inheritance_in
 from kvnode.core.path import ROOT, Path
 from kvnode.model.applied import digest, record_of
 
@@ -38,6 +39,20 @@ def options_in(record: Mapping[str, Any], host: str) -> Options | None:
         return msgspec.convert(record.get("options", {}).get(host), Options | None)
     except (AttributeError, msgspec.ValidationError):
         return None
+
+
+def after_apply(settings: Settings, record: Mapping[str, Any], *, is_new: bool = False) -> Settings:
+    """Return a host's settings with the options of an apply. A host that `is_new` has just got its files. Pure."""
+    options = options_in(record, settings.name)
+    if options is None:
+        return settings
+    applied = settings.applied
+    if options.digest() != settings.applied_digest:
+        applied = None if is_new or options.digest() == settings.own_digest else options
+    inherited = inheritance_in(record, settings.name)
+    return msgspec.structs.replace(
+        settings, applied=applied, applied_digest=options.digest(), applied_inherited=inherited
+    )
 
 
 def is_as_applied(house: House, record: Mapping[str, Any]) -> bool:
@@ -62,6 +77,16 @@ def fingerprints(folder: FilePath, house: House, record: Mapping[str, Any]) -> d
         "secrets": old.get("secrets", {}) if parts is None else of_secrets,
         "files": {name: _fingerprint(content, salt) for name, content in contents.items() if content is not None},
     }
+
+
+def has_other_secrets(folder: FilePath, house: House, record: Mapping[str, Any], root: Path) -> bool:
+    """Return True if a folder has other secrets for an agent than were applied. A sole host's record does not say."""
+    applied = record.get("fingerprints")
+    parts = founding.read_secrets(folder, house) if applied else None
+    if not applied or parts is None:
+        return False
+    new = _fingerprint(parts[root], applied["salt"]) if root in parts else None
+    return bool(new != applied["secrets"].get(name_of(root)))
 
 
 def differences(

@@ -9,6 +9,7 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvagents.framework.cli.into import flow_text
+from kvagents.framework.machine import secret_fingerprint
 from kvagents.framework.running import registry
 from kvhouse.files.compiling import Mistake, agent_path
 from kvhouse.files.documents import HOUSE_YAML
@@ -200,7 +201,7 @@ def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
         _make_private(source)
     for root in house.hosts[layout.name].agents:
         file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
-        is_copy = file.exists() and file.read_bytes().startswith(_COPIED.encode())
+        is_copy = _is_copy(file)
         if root in parts:
             if file.exists() and not is_copy:
                 file.replace(kept := file.with_suffix(".yaml.old"))
@@ -217,7 +218,7 @@ def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
 def _copy_keyrings(part: Map, house_folder: FilePath, agent_folder: FilePath) -> str:
     """Copy the keyrings that an agent's secrets name without a folder. A service cannot read the house's folder.
 
-    Returns their checksums as comments for the agent's secrets file, so that a new keyring restarts the agent.
+    Returns their checksums as comments for the agent's secrets file, so that the agent is told of a new keyring.
     """
     comments = []
     for secret in part.values():
@@ -235,6 +236,29 @@ def _copy_keyrings(part: Map, house_folder: FilePath, agent_folder: FilePath) ->
         write_private(agent_folder / name, content)
         comments.append(f"# keyring {hashlib.sha256(content).hexdigest()}\n")
     return "".join(comments)
+
+
+def changed_secrets(folder: FilePath, house: House, layout: Layout, root: Path) -> set[str]:
+    """Return the hosts and devices whose secrets :func:`give_secrets` would change for an agent. Raises Invalid."""
+    parts = read_secrets(folder, house)
+    if parts is None:
+        return set()
+    file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
+    if root not in parts and not _is_copy(file):
+        return set()
+    old = _fingerprints(secrets_of(layout, root), file.parent)
+    new = _fingerprints(parts.get(root), folder)
+    return {name for name in old.keys() | new.keys() if old.get(name, "") != new.get(name, "")}
+
+
+def _fingerprints(part: Any, folder: FilePath) -> dict[str, str]:
+    if not isinstance(part, dict):
+        return {}
+    return {str(name): secret_fingerprint(secret, folder) for name, secret in part.items()}
+
+
+def _is_copy(file: FilePath) -> bool:
+    return file.exists() and file.read_bytes().startswith(_COPIED.encode())
 
 
 def secrets_of(layout: Layout, root: Path) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
@@ -18,6 +19,7 @@ PAGE: Final = "web"
 WATCHER: Final = "watcher"
 SHARED: Final = "house"
 """The name of the process that the node shares with other programs."""
+LOG_OPTIONS: Final = ("log-level", "log-format")
 
 
 @dataclass(frozen=True)
@@ -51,11 +53,23 @@ class Description(msgspec.Struct, frozen=True):
     """True if it runs in the node's process."""
     is_simulated: bool = False
     secrets: int = 0
-    """The time at which its secrets were changed, so that new ones make another description."""
+    """The time at which its secrets were changed, so that it is told to read them again."""
     code: str = ""
-    """The same for the code of a plug-in."""
+    """A text that changes with the code of a plug-in."""
     account: Account | None = None
     log_format: str = ""
+
+    def can_become(self, wanted: Description | None) -> bool:
+        """Return True if the running program can follow a new description without a restart.
+
+        This is the only judge of that, for the supervisor, the shared process and ``kv plan``.
+        """
+        return wanted is not None and self._fixed_at_start() == wanted._fixed_at_start()
+
+    def _fixed_at_start(self) -> Description:
+        """Leave out the settings of its log and its secrets, which it reads again at SIGHUP."""
+        options = {key: value for key, value in self.options.items() if key not in LOG_OPTIONS}
+        return msgspec.structs.replace(self, options=options, secrets=0, log_format="")
 
     @property
     def stage(self) -> Stage:
@@ -132,6 +146,21 @@ class Lineup(msgspec.Struct, frozen=True):
     def shared(self) -> dict[str, Description]:
         """Return the programs that run in one process."""
         return {name: one for name, one in self.programs.items() if one.is_shared}
+
+    def outdated_by(self, wanted: Lineup) -> set[str]:
+        """Return the programs that must stop for the `wanted` ones to run. Those among them start again."""
+        outdated = {name for name, one in self.programs.items() if not one.can_become(wanted.programs.get(name))}
+        if not self.keeps_shared_process(wanted):
+            outdated.update(self.shared())
+        return outdated
+
+    def keeps_shared_process(self, wanted: Lineup) -> bool:
+        """Return False if the shared process needs another user or groups. Otherwise the node restarts within it."""
+        return self.programs[NODE].account == wanted.programs[NODE].account
+
+    def still_shared(self, light: Iterable[str]) -> list[str]:
+        """Return those of the `light` agents that do not run in a process of their own. Moving one would restart it."""
+        return [name for name in light if name not in self.programs or self.programs[name].is_shared]
 
     def process_of(self, name: str) -> str:
         """Return the name of the process that runs a program."""

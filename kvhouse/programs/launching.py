@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import os
+import signal
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
 from importlib import import_module
+from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
 
+import anyio
 import asyncclick as click
 
-from kvhouse.host.lineup import ADDRESS, NODE, WATCHER, Description
+from kvhouse.host.lineup import ADDRESS, NODE, WATCHER, Description, read_lineup
 from kvhouse.host.option_names import MANAGED
 from kvnode.cli.errors import CliError
+from kvnode.data.system.logs import FORMAT_VARIABLE, set_up_logging
 from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
@@ -63,12 +70,42 @@ def launch_of(program: Description) -> Launch:
         raise BadOption(error.message) from None
 
 
-def run(program: Description) -> int:
-    """Run any program but the node in this process until a signal stops it. Returns its exit code."""
+def run(name: str, program: Description, file: FilePath) -> int:
+    """Run a program of the lineup in `file` in this process, until a signal stops it. Returns its exit code."""
+    usual_format = os.environ.get(FORMAT_VARIABLE, "auto")
+    if program.log_format:
+        os.environ[FORMAT_VARIABLE] = program.log_format
     try:
-        return launch_of(program).run()
+        launch = launch_of(program)
     except BadOption as error:
         raise click.UsageError(str(error)) from None
+    return replace(launch, main=partial(_following, launch, name, program, file, usual_format)).run()
+
+
+async def _following(launch: Launch, name: str, running: Description, file: FilePath, usual_format: str) -> None:
+    """Run a program. At each SIGHUP, give it the settings that need no restart."""
+    from kvagents.framework.running.secret_readers import review_secrets
+
+    with anyio.open_signal_receiver(signal.SIGHUP) as signals:
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(launch.main)
+            while True:
+                lineup = read_lineup(file)
+                wanted = None if lineup is None else lineup.programs.get(name)
+                if wanted is not None and wanted != running and running.can_become(wanted):
+                    running = wanted
+                    os.environ[FORMAT_VARIABLE] = wanted.log_format or usual_format
+                    set_up_logging(log_level_of(wanted, launch), name=launch.name, kind="agent")
+                    review_secrets()
+                await anext(signals)
+
+
+def log_level_of(program: Description, running: Launch) -> str:
+    """Return the log level in the new description of a `running` program. A mistake leaves it as it is."""
+    try:
+        return launch_of(program).log_level
+    except BadOption:
+        return running.log_level
 
 
 def _arguments(program: Description) -> dict[str, Any]:

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path as FilePath
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -18,7 +18,7 @@ from kvhouse.files.compiling import compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge, read_texts
 from kvhouse.files.model import Host, House
-from kvhouse.host import founding
+from kvhouse.host import agreeing, founding
 from kvhouse.host.broker_files import usable
 from kvhouse.host.hosts import (
     LOOPBACK,
@@ -84,7 +84,7 @@ class HostSetup:
         try:
             house = applying.load(self._request.folder)
             host = self._host_in(house, self._request.host if saved is None else saved.name)
-            self.use(Settings.of(house, host, self._request.folder).after(saved).still_listening(saved, host))
+            self.use(self._settings_of(house, host, saved))
             self._check_folder(house)
             self.use(with_invited_peers(self.settings, self.layout, self._request.invitation))
             self.use(msgspec.structs.replace(self.settings, former_folder=self._former_folder()))
@@ -98,6 +98,16 @@ class HostSetup:
             self.report(error)
         else:
             self.house = house
+
+    def foresee(self, house: House | None, record: Mapping[str, Any]) -> None:
+        """Use the settings that an apply with this `record` leads to, given the host's files. Nothing is written."""
+        if house is not None and self.layout.name in house.hosts:
+            settings = self._settings_of(house, house.hosts[self.layout.name], self.settings)
+            self.use(with_invited_peers(settings, self.layout, None))
+        self.use(agreeing.after_apply(self.settings, record))
+
+    def _settings_of(self, house: House, host: Host, saved: Settings | None) -> Settings:
+        return Settings.of(house, host, self._request.folder).after(saved).still_listening(saved, host)
 
     def _check_folder(self, house: House | None) -> None:
         if self._before is None:
@@ -156,6 +166,8 @@ class HostSetup:
         settings = usable(self.settings, self.layout)
         if self._free is not None:
             settings = settings.at(self._free if self._before is None else self._before.listeners)
+        if self._before is not None:
+            light = self._before.still_shared(light)
         wanted = lineup(settings, self.layout, agents, light, simulate=self._request.simulate)
         log_format = wanted.programs[NODE].options.get("log-format", "")
         for name, program in wanted.programs.items():

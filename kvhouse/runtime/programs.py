@@ -20,7 +20,6 @@ from kvhouse.runtime.supervisor import Program, Supervisor, give_way, reporting
 from kvhouse.upkeep import processes
 from kvhouse.upkeep.processes import Process
 from kvnode.cli.errors import CliError
-from kvnode.data.system.logs import FORMAT_VARIABLE
 from kvnode.data.system.versions import installed_version
 from kvnode.service.local_node import is_served
 from kvnode.service.stop_order import GROUP_VARIABLE
@@ -58,17 +57,15 @@ def import_shared(kinds: Collection[str] = ()) -> None:
     gc.enable()
 
 
-def _run_alone(program: Description) -> int:
+def _run_alone(name: str, program: Description, file: FilePath) -> int:
     from kvhouse.programs import launching
 
     gc.disable()  # until its loop starts
-    if program.log_format:
-        os.environ[FORMAT_VARIABLE] = program.log_format
     if program.kind == PAGE:
         importing = threading.Thread(target=_import_page)
         importing.start()
         importing.join()
-    return launching.run(program)
+    return launching.run(name, program, file)
 
 
 def _import_page() -> None:
@@ -80,8 +77,12 @@ def _import_page() -> None:
         import_server()
 
 
+def _prepare(program: Description) -> None:
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until its loop takes it; the lineup is read after that
+    become_user_of(program)
+
+
 def _run_shared(file: FilePath) -> None:
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until its loop takes it; the file is read after that
     gc.disable()  # until its loop starts
     from kvhouse.runtime import shared
 
@@ -108,19 +109,26 @@ class Programs:
 
         The first call waits for the node. Raises CliError if that cannot start, or Stopped.
         """
-        is_first = self.lineup is None
+        before = self.lineup
         self.lineup = wanted
         by_process = {SHARED: wanted.programs[NODE]}
         by_process |= {name: one for name, one in wanted.programs.items() if not one.is_shared}
-        self._stop([name for name, (description, _) in self._running.items() if by_process.get(name) != description])
-        if SHARED in self._running and (pid := self._running[SHARED][1].pid) is not None:
-            os.kill(pid, signal.SIGHUP)
+        if before is not None:
+            outdated = before.outdated_by(wanted) - before.shared().keys()
+            if not before.keeps_shared_process(wanted):
+                outdated.add(SHARED)
+            self._stop(outdated & self._running.keys())
+        for name, (description, program) in self._running.items():
+            self._running[name] = by_process[name], program
+            has_news = name == SHARED or description != by_process[name]
+            if has_news and program.pid is not None:
+                os.kill(program.pid, signal.SIGHUP)
         for name, description in by_process.items():
             if name not in self._running:
                 program = _program(name, description, wanted)
                 self._running[name] = description, program
                 self._supervisor.start(program)
-                if name == SHARED and is_first:
+                if name == SHARED and before is None:
                     self._supervisor.wait_until(program, partial(is_served, FilePath(wanted.socket)), "the node")
         return {name: self._running[wanted.process_of(name)][1].pid for name in wanted.programs}
 
@@ -146,11 +154,11 @@ class Programs:
 
 def _program(name: str, description: Description, lineup: Lineup) -> Program:
     is_shared = name == SHARED
-    main = partial(_run_shared, lineup.file) if is_shared else partial(_run_alone, description)
+    main = partial(_run_shared, lineup.file) if is_shared else partial(_run_alone, name, description, lineup.file)
     return Program(
         name,
         partial(reporting, main),
-        prepare=partial(become_user_of, description),
+        prepare=partial(_prepare, description),
         log_name=description.service,
         watchdog_s=SHARED_WATCHDOG_S if is_shared else PROGRAM_WATCHDOG_S,
         start_s=math.inf if is_shared else PROGRAM_START_S,

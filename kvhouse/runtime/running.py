@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path as FilePath
 from typing import Final
@@ -14,7 +14,7 @@ from kvhouse.host.hosts import Layout, local
 from kvhouse.host.joining import refuse_second_cluster
 from kvhouse.host.lineup import NODE, WATCHER, Lineup, Request, read_lineup
 from kvhouse.planning.options import listens, taken_port
-from kvhouse.runtime import accounts, units
+from kvhouse.runtime import accounts, readiness, units
 from kvhouse.runtime.steward import PATIENCE_S, Start, Steward
 from kvhouse.runtime.supervisor import give_way
 from kvhouse.upkeep import processes
@@ -33,8 +33,11 @@ def take_round(request: Request, before: Lineup | None, start: Start) -> None:
     pids: dict[str, int | None] = {}
 
     def start_programs(wanted: Lineup) -> Mapping[str, int | None]:
+        began = time.monotonic()
         _prepare(request, steward.layout, wanted)
         pids.update(start(wanted))
+        if before is not None:
+            _wait_for_restarts(wanted, before.outdated_by(wanted) & wanted.shared().keys(), since=began)
         if request.install and before is None and WATCHER in wanted.programs:  # the rest of a boot can wait
             give_way()
         return pids
@@ -61,6 +64,18 @@ def take_round(request: Request, before: Lineup | None, start: Start) -> None:
         if request.simulate:
             complain("this is a simulation: no device is opened, no message is sent, and nothing is kept")
         announce(running, steward.layout)
+
+
+def _wait_for_restarts(programs: Lineup, guests: Collection[str], since: float) -> None:
+    """Wait until the shared process has restarted these programs. Otherwise the round might go on with the old node."""
+    deadline = time.monotonic() + readiness.PATIENCE_S
+    for name in guests:
+        while time.monotonic() < deadline:
+            state = processes.load(programs.socket, processes.GUESTS).get(name, Process())
+            has_failed = state.failure and not state.pid
+            if state.started >= since or has_failed:
+                break
+            time.sleep(POLL_S)
 
 
 def resume(request: Request, before: Lineup | None, start: Start) -> None:

@@ -1,7 +1,8 @@
 """Programs as tasks of one process: the node, the broker, the watcher, and the agents that drive no bus.
 
 Each program reaches the node through its own socket, with its own rights. They share only the interpreter, the
-imported modules and the event loop. The process reads its lineup from a file, and again at SIGHUP.
+imported modules and the event loop. The process reads its lineup from a file, and again at SIGHUP. It then restarts
+only the programs that cannot become their new descriptions. That includes the node, whose clients reconnect.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Final
@@ -26,9 +28,10 @@ from anyio.abc import TaskGroup
 from kvagents.framework.errors import CannotServe
 from kvagents.framework.running.process import run_loop
 from kvagents.framework.running.registry import RegistryError
+from kvagents.framework.running.secret_readers import review_secrets
 from kvagents.framework.running.server import Launch
 from kvhouse.host.lineup import NODE, Description, Lineup, decoded
-from kvhouse.programs.launching import BadOption, launch_of, node_settings
+from kvhouse.programs.launching import BadOption, launch_of, log_level_of, node_settings
 from kvhouse.runtime.shared_log import SharedLog
 from kvhouse.runtime.supervisor import UPGRADE, next_pause_s
 from kvhouse.upkeep import processes
@@ -46,6 +49,7 @@ from kvnode.service.unit import PROGRAM_WATCHDOG_S
 from kvnode.service.watchdog import show_progress
 
 if TYPE_CHECKING:
+    from kvnode.node.config.load import Settings
     from kvnode.node.config.model import NodeConfig
 
 log: Final = logging.getLogger("kvnode.house")
@@ -87,11 +91,19 @@ class Guests:
         self._logs: Final = logs
         self._tell: Final = tell
         self._running: Final[dict[str, tuple[anyio.CancelScope, anyio.Event]]] = {}
+        self._launches: Final[dict[str, Launch]] = {}
 
     def start(self, name: str, program: Launch, log_name: str) -> None:
         """Keep a program running. `log_name` is its identifier in the journal."""
         self._running[name] = anyio.CancelScope(), anyio.Event()
-        self._tasks.start_soon(self._keep, name, program, log_name)
+        self._launches[name] = program
+        self._tasks.start_soon(self._keep, name, log_name)
+
+    def change_log(self, name: str, wanted: Description) -> None:
+        """Give a running program the log level of a new description."""
+        level = log_level_of(wanted, self._launches[name])
+        self._launches[name] = replace(self._launches[name], log_level=level)  # its task may not have begun yet
+        self._logs.change_level(name, level)
 
     async def stop(self, names: Collection[str]) -> None:
         """Stop programs, and wait for them."""
@@ -101,47 +113,84 @@ class Guests:
         for _, ended in stopping:
             await ended.wait()
         for name in names:
-            del self._running[name]
+            del self._running[name], self._launches[name]
 
-    async def _keep(self, name: str, program: Launch, log_name: str) -> None:
+    async def _keep(self, name: str, log_name: str) -> None:
         scope, ended = self._running[name]
-        with self._logs.of_program(program, log_name), scope:
+        program = self._launches[name]
+        with self._logs.of_program(name, program, log_name), scope:
             await _restarting(name, program.main, lambda: False, self._tell)
         ended.set()
 
 
-@asynccontextmanager
-async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
-    """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
-    has_served = False
-    is_wanted = True
-    stop = anyio.Event()
+class _Node:
+    """The node of the shared process. It can restart with other settings while the other programs go on."""
 
-    def ready(_: object) -> None:
-        nonlocal has_served
-        if not has_served:
+    def __init__(self, description: Description, config: NodeConfig, logs: SharedLog, tell: Tell) -> None:
+        self._description = description
+        self._config = config
+        self._logs: Final = logs
+        self._tell: Final = tell
+        self._stop = anyio.Event()
+        self._while_running: Final = anyio.Lock()
+        self._has_served = False
+        self._is_wanted = True
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
+        async with anyio.create_task_group() as watching:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(_restarting, NODE, partial(self._run, watching), self._is_over, self._tell)
+                yield
+                self._is_wanted = False
+                self._stop.set()
+            watching.cancel_scope.cancel()
+
+    async def follow(self, wanted: Description) -> None:
+        """Take a new description. If that needs a restart, return once the present run has ended."""
+        if wanted == self._description:
+            return
+        try:
+            settings = _settings_of(wanted)
+        except CliError as error:
+            complain(f"the node keeps its former options: {error}")
+            return
+        self._logs.take_over(_set_up_process(settings), settings.config.log.level)
+        must_restart = not self._description.can_become(wanted)
+        self._description = wanted
+        if must_restart:
+            self._config = settings.config
+            self._stop.set()
+            async with self._while_running:
+                pass
+
+    def _is_over(self) -> bool:
+        return not (self._has_served and self._is_wanted)
+
+    async def _run(self, watching: TaskGroup) -> None:
+        """Run the node until it ends for another reason than new settings."""
+        while True:
+            async with self._while_running:
+                if not self._is_wanted:
+                    return
+                config = self._config
+                self._stop = anyio.Event()
+                await run_node(config, ready=partial(self._on_ready, watching), stop=self._stop, restart=self._restart)
+            if self._config is config:
+                return
+            self._tell(NODE, Process(os.getpid(), time.monotonic()))
+
+    def _on_ready(self, watching: TaskGroup, _: object) -> None:
+        if not self._has_served:
             watching.start_soon(partial(show_progress, ServiceManager(), computing_s=PROGRAM_WATCHDOG_S))
-        has_served = True
+        self._has_served = True
 
-    def restart() -> None:
+    def _restart(self) -> None:
         if version_on_disk() == installed_version():
-            stop.set()
+            self._stop.set()
         else:  # only a new supervisor imports the new code
             ServiceManager().tell(UPGRADE)
-
-    async def main() -> None:
-        nonlocal stop
-        stop = anyio.Event()
-        if is_wanted:
-            await run_node(config, ready=ready, stop=stop, restart=restart)
-
-    async with anyio.create_task_group() as watching:
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(_restarting, NODE, main, lambda: not (has_served and is_wanted), tell)
-            yield
-            is_wanted = False
-            stop.set()
-        watching.cancel_scope.cancel()
 
 
 @contextmanager
@@ -157,7 +206,7 @@ def _importing() -> Iterator[None]:
         gc.enable()
 
 
-async def _serve(config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
+async def _serve(first: Description, config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
     running: dict[str, Description] = {}
     states: dict[str, Process] = {}
     socket = _lineup_in(file).socket
@@ -168,10 +217,16 @@ async def _serve(config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
 
     async def follow(wanted: Mapping[str, Description]) -> None:
         for stage in sorted({one.stage for one in running.values()}, reverse=True):
-            gone = [name for name, one in running.items() if one.stage == stage and wanted.get(name) != one]
+            of_stage = [name for name, one in running.items() if one.stage == stage]
+            gone = [name for name in of_stage if not running[name].can_become(wanted.get(name))]
             await guests.stop(gone)
             for name in gone:
                 del running[name]
+        await node.follow(wanted[NODE])
+        for name in [name for name, one in running.items() if one != wanted[name]]:
+            running[name] = wanted[name]
+            guests.change_log(name, wanted[name])
+            review_secrets()
         with _importing():
             for name in wanted.keys() - running.keys() - {NODE}:
                 try:
@@ -184,8 +239,9 @@ async def _serve(config: NodeConfig, logs: SharedLog, file: FilePath) -> None:
     async def stop(stage: Stage) -> None:
         await guests.stop([name for name, program in running.items() if program.stage is stage])
 
+    node = _Node(first, config, logs, tell)
     with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP, LAST_CALL) as signals:
-        async with _node_running(config, tell), anyio.create_task_group() as tasks:
+        async with node.running(), anyio.create_task_group() as tasks:
             guests = Guests(tasks, logs, tell)
             agents = Turn(Stage.AGENT)
             rules = Turn(Stage.RULES)
@@ -206,20 +262,32 @@ def _lineup_in(file: FilePath) -> Lineup:
     return decoded(file.read_bytes())
 
 
-def main(file: FilePath) -> None:
-    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
+def _settings_of(node: Description) -> Settings:
+    """Return the settings of the node. Raises CliError."""
     try:
-        settings = node_settings(_lineup_in(file).programs[NODE])
+        return node_settings(node)
     except BadOption as error:
         raise CliError(str(error), Exit.USAGE) from None
+
+
+def _set_up_process(settings: Settings) -> logging.Handler:
+    """Apply those of the node's settings that concern the whole process, and return the handler of its log."""
     config = settings.config
     handler = set_up_logging(config.log.level, config.log.format, name=config.name)
     for warning in settings.warnings:
         log.warning(warning)
     have_descriptors(2 * config.limits.max_connections)  # as many again for the broker's clients
+    return handler
+
+
+def main(file: FilePath) -> None:
+    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
+    node = _lineup_in(file).programs[NODE]
+    settings = _settings_of(node)
+    logs = SharedLog(_set_up_process(settings), settings.config.log.level)
     try:
-        run_loop(partial(_serve, config, SharedLog(handler, config.log.level), file))
+        run_loop(partial(_serve, node, settings.config, logs, file))
     except* (StartError, CannotServe) as errors:
         raise CliError(str(unwrap(errors))) from None
     finally:
-        handler.flush()
+        logs.handler.flush()

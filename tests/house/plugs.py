@@ -22,6 +22,7 @@ class Plugs:
         self.switched: set[str] = set()
         self.commands: list[bytes] = []
         client.on_message = self._obey
+        client.on_connect = lambda *_: client.subscribe("zigbee2mqtt/+/set")  # after a restart of the broker
         client.subscribe("zigbee2mqtt/+/set")
 
     def pair(self) -> str:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import stat
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -17,6 +20,9 @@ SECRETS: Final = "secrets.yaml"
 MAX_SECRETS_BYTES: Final = 1 << 20
 _TEXT_KEYS: Final = ("user", "password", "token", "ca", "certificate", "keyring")
 """These keys of a secret hold text in every kind, as do those that end in ``_password``."""
+
+ON_LOOKUP: Final[ContextVar[Callable[[str, str], None] | None]] = ContextVar("on_lookup", default=None)
+"""Gets the name and the fingerprint of each secret that the present task looks up."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +41,20 @@ class Machine:
         Raises :class:`Failed`, whose message never contains a secret.
         """
         path = self.secrets or self.data / SECRETS
-        found = self._all_secrets(path).get(name, {})
+        found: Any = {}
+        try:
+            found = self._all_secrets(path).get(name, {})
+        finally:
+            if (on_lookup := ON_LOOKUP.get()) is not None:
+                on_lookup(name, secret_fingerprint(found, path.parent))
         if not isinstance(found, dict):
             raise Failed("secrets", f"{path}: expected a map below {name!r}")
         return _with_texts(found, f"{name} in the secrets file {path}")
+
+    def secret_fingerprints(self) -> dict[str, str]:
+        """Return the :func:`secret_fingerprint` of each host and device. Raises :class:`Failed`."""
+        path = self.secrets or self.data / SECRETS
+        return {name: secret_fingerprint(secret, path.parent) for name, secret in self._all_secrets(path).items()}
 
     def secret_files(self) -> list[Path]:
         """Return the keyrings and certificates that the secrets name. Raises :class:`Failed`."""
@@ -70,6 +86,20 @@ class Machine:
         """Return a file that the secrets name. A relative one is looked for beside the secrets file first."""
         folder = self.data if self.secrets is None else self.secrets.parent
         return folder / name if os.path.exists(folder / name) else Path(name)
+
+
+def secret_fingerprint(secret: Any, folder: Path) -> str:
+    """Return a text that changes with the secrets of a host or device, and with their keyring in `folder`.
+
+    It is empty if there are none.
+    """
+    if not secret or not isinstance(secret, dict):
+        return ""
+    digest = hashlib.sha256(repr(sorted(map(repr, secret.items()))).encode())
+    if secret.get("keyring"):
+        with suppress(OSError, ValueError):  # its reader reports that
+            digest.update((folder / str(secret["keyring"])).read_bytes())
+    return digest.hexdigest()
 
 
 def default_data(kind: str, name: str, environ: Mapping[str, str] = os.environ) -> Path:

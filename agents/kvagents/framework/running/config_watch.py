@@ -42,6 +42,10 @@ class Configuration:
             for part in self._parts:
                 tasks.start_soon(insist, partial(self._watch, part))
 
+    def repeat(self) -> None:
+        """Make :meth:`changed` return, even if nothing has changed."""
+        self._changed.set()
+
     async def changed(self) -> Config:
         """Wait for a change or a burst of changes, and return the resulting configuration."""
         while True:

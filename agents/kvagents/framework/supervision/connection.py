@@ -89,6 +89,11 @@ class Connections:
         for managed in self._managed.values():
             managed.scope.cancel()
 
+    def close_unused(self, connection: Connection) -> None:
+        """Close a connection whose bindings have ended at once, so that the next one opens it anew."""
+        if connection in self._managed:
+            self._end(connection, self._managed[connection])
+
     async def use(self, connection: Connection, work: Callable[[OpenConnection], Awaitable[None]]) -> None:
         """Run `work` to completion with the open connection, restarting it after each reconnect."""
         managed = self._managed.get(connection)
@@ -165,8 +170,12 @@ class Connections:
             await self._guests_changed.wait()
 
     async def _end_when_unused(self, connection: Connection, managed: _Managed) -> None:
-        """Close the connection after an idle period. Later users wait until it has closed."""
         await managed.unused()
+        if self._managed.get(connection) is managed:
+            self._end(connection, managed)
+
+    def _end(self, connection: Connection, managed: _Managed) -> None:
+        """Close the connection. Later users wait until it has closed."""
         del self._managed[connection]
         self._closing[connection] = managed
         managed.scope.cancel()
