@@ -62,7 +62,7 @@ class Restart(NamedTuple):
                 others.append(str(path))
             else:
                 value = literal_text(fail_safe)
-                lines.append(f"    interrupts {path}: it takes its fail_safe {value} for a moment, and is put back")
+                lines.append(f"    interrupts {path}: fail_safe {value} for a moment, then put back")
         if others:
             more = f" and {len(others) - MOST_NAMED} more" if len(others) > MOST_NAMED else ""
             lines.append(f"    interrupts commands to {', '.join(others[:MOST_NAMED])}{more}")
