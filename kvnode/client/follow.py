@@ -202,6 +202,7 @@ class FollowStream(ResumingStream[FollowItem]):
             tag=self.tag,
             had_peers=self._had_peers(),
             away_ms=None if self._broken_at is None else int((self._session.steady() - self._broken_at) * 1000),
+            has_read=len(self._mirror) > 0,
         )
 
     def broken(self) -> None:

@@ -19,6 +19,7 @@ from .entries import NodeEntries
 from .errors import AckTimeout, KvError, StoreUnavailable, Unavailable, refused
 from .items import Del, Put
 from .locks import MIN_TTL_S, RELEASE_S, RENEW_SHARE, RETRY_S
+from .refusals import raise_if_shut_out
 
 
 async def keep_renewing(renew: Callable[[], Awaitable[object]], every_s: float, at_once: Wakeup) -> None:
@@ -31,7 +32,8 @@ async def keep_renewing(renew: Callable[[], Awaitable[object]], every_s: float, 
         try:
             with suppress(AckTimeout, StoreUnavailable):
                 await renew()
-        except Unavailable:
+        except Unavailable as error:
+            raise_if_shut_out(error)
             pause_s = RETRY_S
 
 

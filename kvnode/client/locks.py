@@ -34,6 +34,7 @@ from .errors import AckTimeout, CasFailed, KvError, LockLost, Unavailable, refus
 from .follow import FollowStream
 from .items import ABSENT, Del, Put, Reading
 from .options import LOCK_TTL_S
+from .refusals import raise_if_shut_out
 from .time_limits import time_limit
 
 TTL_S: Final = LOCK_TTL_S
@@ -128,7 +129,8 @@ class LockHolder:
                     rival = await self._try_to_acquire()
                 except CasFailed:
                     continue  # another client has written the lock
-                except (Unavailable, AckTimeout):
+                except (Unavailable, AckTimeout) as error:
+                    raise_if_shut_out(error)
                     if SYSTEM.steady() >= deadline:
                         raise
                     await anyio.sleep(RETRY_S)

@@ -110,12 +110,19 @@ class _Feed(WatchStream):
         """The error that ended the feed, or None while it runs."""
         return self._error
 
+    def require_values(self) -> None:
+        """Raise the error that has ended the feed, unless the program has closed it."""
+        self.require_open()
+        if self._error is not None and not self.is_closed:
+            raise self._error.with_traceback(None)  # it would otherwise grow with each read
+
 
 class LiveMirror(AsyncOnly, Generic[V]):
     """A subtree in memory, from :meth:`Client.mirror`. It is complete once ``async with`` is entered.
 
     ``mirror[path]``, ``in`` and ``len`` work as for a dict, with full paths as keys. Iterating waits for the next
-    :class:`Update`. While disconnected, or while its node is behind, the mirror keeps its last values.
+    :class:`Update`. While disconnected, or while its node is behind, the mirror keeps its last values. Once the
+    cluster refuses it, they would never be current again, so every read raises Refused.
     """
 
     def __init__(
@@ -178,7 +185,7 @@ class LiveMirror(AsyncOnly, Generic[V]):
 
     def __getitem__(self, path: AnyPath) -> V:
         """The value at a path. Raises KeyError if there is none, Refused if it is not of the mirror's type."""
-        self._feed.require_open()
+        self._feed.require_values()
         found = self._values[_path_of(path)]
         if isinstance(found, Unfit):
             raise refused("bad_value", f"{path}: {found.why}")
@@ -193,7 +200,7 @@ class LiveMirror(AsyncOnly, Generic[V]):
 
     def reading(self, path: AnyPath) -> Change:
         """The entry at `path`, with its author and time. Raises KeyError if it has no value."""
-        self._feed.require_open()
+        self._feed.require_values()
         reading = self._readings[_path_of(path)]
         return msgspec.structs.replace(reading, stale=True) if self._feed.state.is_behind else reading
 
@@ -201,7 +208,7 @@ class LiveMirror(AsyncOnly, Generic[V]):
         """Build one object of `type` from the subtree at `path`. Field names are path elements, and nested classes are
         deeper levels. Raises Refused (``bad_value``) if a field is missing or has the wrong type.
         """
-        self._feed.require_open()
+        self._feed.require_values()
         top = _path_of(path)
         tree: dict[Any, Any] = {}
         for where, reading in self._readings.items():
@@ -215,16 +222,16 @@ class LiveMirror(AsyncOnly, Generic[V]):
             raise refused("bad_value", f"{top}: {_lowered(err)}") from None
 
     def __contains__(self, path: AnyPath) -> bool:
-        self._feed.require_open()
+        self._feed.require_values()
         return _path_of(path) in self._values
 
     def __len__(self) -> int:
-        self._feed.require_open()
+        self._feed.require_values()
         return len(self._values)
 
     def paths(self) -> list[Path]:
         """The paths that have a value now, in path order."""
-        self._feed.require_open()
+        self._feed.require_values()
         return sorted(self._values, key=lambda path: path.key)
 
     def items(self) -> Iterator[tuple[Path, V | Unfit]]:

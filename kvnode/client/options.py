@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
+
+from .errors import Refused
 
 LOCK_TTL_S: Final = 15.0
 """How long the lock of a dead holder lasts, unless it was taken with another time to live."""
@@ -35,4 +38,8 @@ class Options:
     dates_events: bool = False
     """Give events their time in place of a deadline. A stalled node then passes them on late, with their ``age``, and
     ``send`` has no time limit. This suits reports, which cannot be repeated later.
+    """
+    on_shut_out: Callable[[Refused], None] | None = None
+    """Gets the error when the cluster no longer lets the client in, in place of its streams. These then wait as in an
+    outage. This suits a service that has other work meanwhile, and must report the refusal itself.
     """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import random as _random
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -29,6 +30,7 @@ from .arguments import address_of
 from .errors import KvError, ProtocolError, refused, unavailable
 from .items import OMITTED, Omitted
 from .options import Options
+from .refusals import LOGIN_REQUIRED, Refusals
 from .session import Session
 
 if TYPE_CHECKING:
@@ -37,6 +39,10 @@ if TYPE_CHECKING:
     from .known_clusters import ExpectedCluster
 
 SOFTWARE: Final = "kvnode-python"
+SLOW_LOGIN_S: Final = 40.0
+"""Longer than the pause that a node imposes after failed logins."""
+
+_log: Final = logging.getLogger("kvnode.client")
 
 
 @asynccontextmanager
@@ -64,6 +70,8 @@ async def connect(
     password or token). Without them, the client uses the key of ``kv`` once a node asks for one; ``identity=None``
     prevents that. A Unix socket needs neither. A login is sent only to the cluster that its token names or, for a
     password, to the one that first accepted a login at that address. `transport` and `random` are for tests.
+
+    If the cluster no longer lets the client in, its streams and mirrors raise Refused (``login_required``).
     """
     may_use_own_key = identity is OMITTED and login is None
     if identity is OMITTED:
@@ -124,6 +132,14 @@ async def _first_connection(session: Session, addresses: Sequence[Address], time
         raise unavailable(f"{names}: no answer within {timeout_s:g} s")
 
 
+class _WrongParty(Exception):
+    """The node answers, but the client's key or login does not belong to its cluster."""
+
+    def __init__(self, error: KvError) -> None:
+        super().__init__(error.message)
+        self.error: Final = error
+
+
 class Reconnect:
     """The connection loop of `session`. `hello` opens each connection; `random` returns back-off jitter in [0, 1).
 
@@ -155,6 +171,11 @@ class Reconnect:
         self._transport: Final = transport
         self._hello: Final = framed(hello)
         self._random: Final = random
+        self._refusals: Final = Refusals()
+        self._has_warned = False
+        """True once a refusal without a verdict has been logged, until the next connection."""
+        self._slow_to_log_in: Final[set[Address]] = set()
+        """The addresses at which the last login got no answer in time."""
 
     async def run(self) -> None:
         """Maintain a connection and enforce the session's deadlines until the session is closed."""
@@ -176,9 +197,13 @@ class Reconnect:
             await self._connect(self._addresses[at])
             if identity := self._take_own_key(self._addresses[at]):
                 tasks.start_soon(Client(session).trust.keep, identity)
+                self._refusals.start_over()
                 continue
+            self._judge_refusals()
             if session.connections > before:  # it was connected, so try the same address first
                 retries = 0
+                if self._addresses[at] in self._refusals:
+                    at = (at + 1) % len(self._addresses)
             else:
                 at = (at + 1) % len(self._addresses)
                 if at == 0:
@@ -188,6 +213,16 @@ class Reconnect:
                 await anyio.sleep(delay * (1 + self._random()) / 2)
                 retries += 1
                 self._search_again()
+
+    def _judge_refusals(self) -> None:
+        session = self._session
+        if session.connections == 0 and not session.is_patient:  # then connect raises the failure
+            return
+        if refusal := self._refusals.verdict(self._addresses, anyio.current_time()):
+            session.shut_out(refusal)
+        elif not self._has_warned and (error := self._refusals.undecidable(self._addresses)):
+            self._has_warned = True
+            _log.warning("waiting for another node, since this one refuses the client: %s", error)
 
     def _search_again(self) -> None:
         if self._search is not None and self._session.connections == 0:
@@ -201,7 +236,7 @@ class Reconnect:
         """
         if not self._may_use_own_key or self._identity is not None or address.kind != "tcp":
             return None
-        if "login_required" not in self._session.failure().fields.get("codes", ()):
+        if LOGIN_REQUIRED not in self._session.failure().fields.get("codes", ()):
             return None
         from .default_node import default_identity
 
@@ -214,6 +249,7 @@ class Reconnect:
     async def _connect(self, address: Address) -> None:
         """Dial, and serve the connection until it ends."""
         session = self._session
+        before = session.connections
         try:
             async with self._transport.dial(address) as connection:
                 cluster = None
@@ -226,22 +262,48 @@ class Reconnect:
                     raise
         except DialFailed as err:
             session.failed(address, unavailable(str(err)))
+            self._refusals.on_unreachable(address)
+        except _WrongParty as err:
+            session.failed(address, err.error)
+            self._refusals.on_refused(address, err.error, anyio.current_time(), is_certain=self._is_key_withdrawn())
         except KvError as err:
-            session.failed(address, err)
+            self._note_failure(address, err, was_connected=session.connections > before)
         except (ConnectionClosed, FrameError, WireError) as err:
             if session.node is None:
-                session.failed(address, _greeting_error(address, err))
+                self._note_failure(address, _greeting_error(address, err), was_connected=False)
         finally:
             session.down(address)
 
+    def _is_key_withdrawn(self) -> bool:
+        identity = self._identity
+        return identity is not None and identity.trust.whose(identity.key.public) is None
+
+    def _note_failure(self, address: Address, err: KvError, *, was_connected: bool) -> None:
+        if err.code == LOGIN_REQUIRED:
+            self._session.failed(address, err)
+            node_may_lag = self._logs_in or address.kind != "tcp"  # a key brings the proof of its admission along
+            self._refusals.on_refused(address, err, anyio.current_time(), is_certain=was_connected or not node_may_lag)
+        elif not was_connected:
+            self._session.failed(address, err)
+            self._refusals.on_no_answer(address)
+
     async def _authenticate(self, connection: Connection, address: Address) -> bytes:
-        """Encrypt, check the node, and return the ID of its cluster. Raises ConnectionClosed and Unavailable."""
+        """Encrypt, check the node, and return the ID of its cluster. Raises ConnectionClosed and _WrongParty."""
         from kvnode.security.client_greeting import greet
+        from kvnode.security.greeting import Stranger
+        from kvnode.transport.tls import TlsFailed
 
         with anyio.move_on_after(self._session.options.hello_timeout):
-            cluster = await greet(connection, self._identity)
-            if self._expected is not None:
-                self._expected.check(cluster, address, self._addresses)
+            try:
+                cluster = await greet(connection, self._identity)
+                if self._expected is not None:
+                    self._expected.check(cluster, address, self._addresses)
+            except Stranger as err:
+                raise _WrongParty(unavailable(f"{address}: {err}")) from None
+            except TlsFailed as err:
+                raise _WrongParty(_greeting_error(address, err)) from None
+            except KvError as err:
+                raise _WrongParty(err) from None
             return cluster
         connection.close("no greeting in time")
         raise ConnectionClosed(connection.why)
@@ -251,13 +313,15 @@ class Reconnect:
         decoder = FrameDecoder()
         hello_sent_at = session.steady()
         connection.queue(self._hello)
-        first, *others = await self._greeting(connection, decoder)
+        first, *others = await self._greeting(connection, address, decoder)
         hello = decode_answer(first)
         if self._logs_in and isinstance(hello, p.ServerHello) and hello.principal is None:
-            raise unavailable(f"{connection.peer}: this node has no users, so it cannot check a login")
+            raise _WrongParty(unavailable(f"{connection.peer}: this node has no users, so it cannot check a login"))
         if self._expected is not None and cluster is not None and isinstance(hello, p.ServerHello):
             self._expected.remember(cluster, address)
         session.up(connection, hello, hello_sent_at)
+        self._refusals.on_admitted(address)
+        self._has_warned = False
         session.take(others)
 
         def take(data: bytes) -> bool:
@@ -266,13 +330,19 @@ class Reconnect:
 
         await connection.deliver(take)
 
-    async def _greeting(self, connection: Connection, decoder: FrameDecoder) -> list[bytes]:
+    async def _greeting(self, connection: Connection, address: Address, decoder: FrameDecoder) -> list[bytes]:
+        """Wait for the node's first frames. A repeated login waits longer, or it might never see a refusal."""
         payloads: list[bytes] = []
         limit_s = self._session.options.hello_timeout
+        if address in self._slow_to_log_in:
+            self._slow_to_log_in.remove(address)
+            limit_s = max(limit_s, SLOW_LOGIN_S)
         with anyio.move_on_after(limit_s):
             while not payloads:
                 payloads = decoder.feed(await connection.receive())
         if not payloads:
+            if self._logs_in and address.kind == "tcp":
+                self._slow_to_log_in.add(address)
             raise unavailable(f"{connection.peer}: connected, but no answer in {limit_s:g} s")
         return payloads
 

@@ -21,7 +21,7 @@ from kvnode.security.statements import Statement, StatementError
 from kvnode.security.trustset import TrustSet
 
 from .calls import done_value
-from .errors import KvError
+from .errors import KvError, Refused
 from .liveness import while_node_answers
 from .session import LinkChanges, Session
 
@@ -57,6 +57,12 @@ class Trust:
     def is_refused(self) -> bool:
         """True if the client is disconnected because a node wants a login, or rejects the one it was given."""
         return self._session.node is None and "login_required" in self._session.failure().fields.get("codes", ())
+
+    async def until_shut_out(self) -> Refused:
+        """Wait until the cluster no longer lets the client in, and return the reason."""
+        while self._session.refusal is None:
+            await self._session.link_changed.wait()
+        return self._session.refusal
 
     async def keep(self, identity: Identity) -> None:
         """Keep the trust set of `identity` up to date, from whichever node is connected, until cancelled.

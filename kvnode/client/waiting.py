@@ -14,6 +14,7 @@ from .entries import NodeEntries, reading_or_none
 from .errors import NotFound, Unavailable, unavailable
 from .items import ABSENT, OMITTED, Change, Reading, Uptodate, gone
 from .records import plain
+from .refusals import raise_if_shut_out
 from .streams import WatchStream
 
 POLL_S: Final = 0.5
@@ -39,7 +40,8 @@ async def until_value(client: _Watcher, path: Path, wanted: Any = OMITTED) -> Re
     while True:
         try:
             return await _first_accepted(client, path, wanted)
-        except Unavailable:
+        except Unavailable as error:
+            raise_if_shut_out(error)
             await anyio.sleep(POLL_S)
 
 

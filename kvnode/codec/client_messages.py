@@ -172,7 +172,8 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
     it. If `mirrored`, the client holds all of those readings and needs only newer changes. `keys` omits the values.
     With `batch_ms`, the node holds changes back for up to that time, and sends them together. With `strict`, a user
     who is not an operator gets contexts that also cover forgotten deletes. A client that understands
-    :class:`Standing` sets `had_peers` to the last `has_peers` that it has got, or to False.
+    :class:`Standing` sets `had_peers` to the last `has_peers` that it has got, or to False. With `has_read`, the
+    client has had entries of this stream before, and the node refuses it if the user has lost the right to all of them.
     """
 
     id: int
@@ -188,6 +189,7 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
     batch_ms: int = 0
     strict: bool = False
     had_peers: bool | None = None
+    has_read: bool = False
 
 
 class SendEvent(Message, frozen=True, array_like=True, tag=70):
@@ -211,6 +213,7 @@ class Events(Message, frozen=True, array_like=True, tag=71):
     """Listen to events. Answer: EventRows, until cancelled. Those of the last `back_ms` come first, if still held.
 
     Without `back_ms`, the late events of the last `away_ms` do, which is the time since the stream's connection broke.
+    `has_read` is as in :class:`Watch`.
     """
 
     id: int
@@ -220,6 +223,7 @@ class Events(Message, frozen=True, array_like=True, tag=71):
     credits: int
     back_ms: int = 0
     away_ms: int | None = None
+    has_read: bool = False
 
 
 class Status(Message, frozen=True, array_like=True, tag=72):

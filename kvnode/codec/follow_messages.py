@@ -62,6 +62,7 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
     tag: int = 0
     had_peers: bool | None = None
     away_ms: int | None = None
+    has_read: bool = False
 
 
 class Changes(Message, frozen=True, array_like=True, tag=108):

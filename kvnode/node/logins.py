@@ -30,6 +30,10 @@ LONGEST_PAUSE_S: Final = 30.0
 Login = Mapping[str, Any]
 
 
+class TooManyLogins(Exception):
+    """The queue of passwords is full, so this one was not checked."""
+
+
 class Logins:
     """Authenticates logins. `trust` returns the current trust set."""
 
@@ -43,7 +47,7 @@ class Logins:
         self._waiting = 0
 
     async def check(self, name: str, secret: str, address: str) -> Login | None:
-        """Find the user's password or token that matches the secret."""
+        """Find the user's password or token that matches the secret. Raises TooManyLogins."""
         trust = self._trust()
         if trust is None:
             return None
@@ -51,15 +55,22 @@ class Logins:
         failures = self._failures.get(place, 0)
         if failures:
             await anyio.sleep(backoff_s(failures - 1, FIRST_PAUSE_S, LONGEST_PAUSE_S))
-        found = await self._check(trust, name, secret)
+        try:
+            found = await self._check(trust, name, secret)
+        except TooManyLogins:
+            self._note_failure(place, failures + 1)  # it may have been a guess at a token or a remembered password
+            raise
         if found:
             self._failures.pop(place, None)
         else:
-            self._failures[place] = failures + 1
-            self._failures.move_to_end(place)
-            if len(self._failures) > MAX_REMEMBERED:
-                self._failures.popitem(last=False)
+            self._note_failure(place, failures + 1)
         return found
+
+    def _note_failure(self, place: tuple[str, str], count: int) -> None:
+        self._failures[place] = count
+        self._failures.move_to_end(place)
+        if len(self._failures) > MAX_REMEMBERED:
+            self._failures.popitem(last=False)
 
     async def _check(self, trust: TrustSet, name: str, secret: str) -> Login | None:
         logins = logins_of(trust, name)
@@ -70,7 +81,7 @@ class Logins:
         if remembered is not None and remembered[0] > self._clock.steady():
             return remembered[1]
         if self._waiting >= MAX_WAITING:
-            return None
+            raise TooManyLogins
         self._waiting += 1
         try:
             async with self._lock:

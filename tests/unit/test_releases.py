@@ -180,6 +180,8 @@ def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
 
 REVIEWED: dict[tuple[str, ...], str] = {
     ("Events", "away_ms"): "it is ignored, so the stream misses the events of its absence, as it did then",
+    ("Events", "has_read"): "it is ignored, so a stream that has lost its right stays silent, as it did then",
+    ("Watch", "has_read"): "it is ignored, so the entries of a lost right read as deleted, as they did then",
     ("Batch", "ops", "checked"): "it is ignored, so the value is stored as a raw one, as it was then",
     ("Tree", "limit"): "it is ignored, so the first page has all rows",
     ("Tree", "snapshot"): "an older node names none",

@@ -19,6 +19,7 @@ from aiohttp import web
 from anyio.abc import TaskGroup, TaskStatus
 
 from kvagents.framework import STATUS_EVERY_S, CannotServe, report_health, say_goodbye
+from kvagents.framework.running.late_key import report_shut_out
 from kvagents.framework.running.server import Launch, first_node, load_reporter
 from kvagents.web import monitoring
 from kvagents.web.app import make_app
@@ -31,6 +32,7 @@ from kvagents.web.remembered import Remembered
 from kvagents.web.tls_site import listening_socket, serve_tls
 from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
+from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
 from kvnode.data.clock import until_next
 from kvnode.data.text.host_port import join_host
@@ -86,7 +88,9 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
     except (ValueError, CertificateError) as error:
         raise CannotServe(str(error)) from None
     async with AsyncExitStack() as stack:
-        kv = await stack.enter_async_context(connect(options.nodes, author=AUTHOR, patient=True, identity=identity))
+        reporting = ClientOptions(on_shut_out=report_shut_out)
+        connecting = connect(options.nodes, author=AUTHOR, patient=True, identity=identity, options=reporting)
+        kv = await stack.enter_async_context(connecting)
         async with anyio.create_task_group() as tasks:
             remembered = Remembered(options.data, kv=kv if is_open else None)
             visitors = Visitors(kv, options.nodes, tasks, wants_login=is_open, identity=identity, remembered=remembered)

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import anyio
 import msgspec
-from aiohttp import WSMsgType, web
+from aiohttp import WSCloseCode, WSMsgType, web
 
 from kvagents.web.arguments import flag_of, number_of, object_in, path_errors
 from kvagents.web.feed_pool import Feeds
@@ -145,7 +145,7 @@ async def socket(request: web.Request, visitor: Visitor) -> web.WebSocketRespons
     """``GET socket``: all watches of a page over one connection."""
     stream = web.WebSocketResponse(heartbeat=HEARTBEAT_S, max_msg_size=MAX_MESSAGE_BYTES, compress=False)
     await stream.prepare(request)
-    with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
+    with visitor.streaming() as session, closing(Outbox(visitor.feeds)) as outbox:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(_report_node, visitor, outbox)
             tasks.start_soon(_answer_pings, visitor, outbox)
@@ -154,7 +154,16 @@ async def socket(request: web.Request, visitor: Visitor) -> web.WebSocketRespons
                 if message.type is WSMsgType.TEXT:
                     _handle(message.data, outbox)
             tasks.cancel_scope.cancel()
+    if session.cancel_called and visitor.refusal is not None:
+        with suppress(ConnectionError):
+            await stream.send_frame(_last_message(visitor.refusal), WSMsgType.TEXT)
+            await stream.close(code=WSCloseCode.POLICY_VIOLATION, message=visitor.refusal.detail.encode())
     return stream
+
+
+def _last_message(refusal: Problem) -> bytes:
+    """Build the message that ends all watches. Like other problems of a whole stream, it has the number 0."""
+    return message_of(0, [], {"problem": refusal.body()})
 
 
 async def _report_node(visitor: Visitor, outbox: Outbox) -> None:
@@ -235,7 +244,7 @@ async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
     flags = {name: flag_of(request, name) for name in ("system", "points", "devices")}
     scope = scope_of({**request.query, **flags, "depth": number_of(request, "depth", None)})
     stream = await _event_stream(request)
-    with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
+    with visitor.streaming() as session, closing(Outbox(visitor.feeds)) as outbox:
         try:
             outbox.watch(1, scope)
             async with anyio.create_task_group() as tasks:
@@ -248,6 +257,9 @@ async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
                 tasks.cancel_scope.cancel()
         except* ConnectionError:
             pass
+    if session.cancel_called and visitor.refusal is not None:
+        with suppress(ConnectionError):
+            await stream.write(_marked({"problem": visitor.refusal.body()}))
     return stream
 
 
@@ -262,7 +274,7 @@ async def _steered_events(request: web.Request, visitor: Visitor) -> web.StreamR
     """Send the stream's ID, and then the messages that a WebSocket would get."""
     stream = await _event_stream(request)
     stream_id = secrets.token_urlsafe()
-    with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
+    with visitor.streaming() as session, closing(Outbox(visitor.feeds)) as outbox:
         request.app[STEERED][visitor, stream_id] = outbox
         try:
             await stream.write(_marked({"stream": stream_id}))
@@ -275,6 +287,9 @@ async def _steered_events(request: web.Request, visitor: Visitor) -> web.StreamR
             pass
         finally:
             del request.app[STEERED][visitor, stream_id]
+    if session.cancel_called and visitor.refusal is not None:
+        with suppress(ConnectionError):
+            await stream.write(_EVENT % (b"message", _last_message(visitor.refusal)))
     return stream
 
 

@@ -57,6 +57,8 @@ class Visitor:
     scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
     """Cancelling it ends the session."""
     used: float = field(default_factory=anyio.current_time)
+    refusal: Problem | None = None
+    """The reason why the session has ended, unless its viewers only need to connect again."""
     _writes: float = WRITES_PER_S
     _counted: float = 0.0
 
@@ -70,14 +72,19 @@ class Visitor:
         self._writes -= 1
 
     @contextmanager
-    def streaming(self) -> Iterator[None]:
+    def streaming(self) -> Iterator[anyio.CancelScope]:
         """A block that is cancelled when the session ends."""
         with anyio.CancelScope() as scope:
             self.streams.add(scope)
             try:
-                yield
+                yield scope
             finally:
                 self.streams.discard(scope)
+
+    def refuse(self, why: str) -> None:
+        """End the session, and tell the viewers of its streams that they have to log in."""
+        self.refusal = Problem("login_required", why)
+        self.end()
 
     def end(self) -> None:
         """Close its streams and its connection."""
@@ -218,12 +225,12 @@ class Visitors:
         """End the session of this request."""
         await self._remembered.forget(request.cookies.get(COOKIE, ""))
         if visitor := self._sessions.pop(_key("cookie", request.cookies.get(COOKIE, "")), None):
-            visitor.end()
+            visitor.refuse("this session has logged out")
 
     async def _check_secured(self) -> None:
         if self._is_secured or not await _is_admitted(self._kv) or await self._kv.trust.get() is not None:
             self._is_secured = True
-            self._shared.end()
+            self._shared.refuse("this cluster is secured: log in")
 
     async def _open(self, key: bytes, user: str, secret: str, address: str) -> Visitor:
         """Return the session with this key, opening it if necessary.
@@ -262,7 +269,7 @@ class Visitors:
             author=user,
             login=(user, secret),
             identity=self._identity,
-            options=Options(hello_timeout=LOGIN_TIMEOUT_S),
+            options=Options(hello_timeout=LOGIN_TIMEOUT_S, on_shut_out=lambda _: None),  # the whole session ends then
             timeout=LOGIN_TIMEOUT_S,
         )
         try:
@@ -274,7 +281,8 @@ class Visitors:
                 self._needed.set()
                 try:
                     if self._sessions[key] is visitor:
-                        await _until_refused(kv)
+                        await kv.trust.until_shut_out()
+                        visitor.refuse("this login is no longer valid")
                 finally:
                     visitor.end()
                     if self._sessions.get(key) is visitor:
@@ -302,13 +310,6 @@ async def _is_admitted(kv: Client) -> bool:
         await _settled(kv)
         return kv.is_connected
     raise Problem("unavailable", "kv web cannot reach its node", outcome="not_done")
-
-
-async def _until_refused(kv: Client) -> None:
-    async for _ in kv.link_changes():
-        await _settled(kv)
-        if not kv.is_connected:
-            return
 
 
 def _credentials(header: str) -> tuple[str, str]:

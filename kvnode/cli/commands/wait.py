@@ -121,6 +121,8 @@ async def _keep_trying(console: Console, until: Callable[[Client], Awaitable[Any
                     finally:
                         connected = link.client.is_connected
             except Unavailable as error:
+                if "login_required" in error.fields.get("codes", ()):
+                    raise
                 if not warned:
                     complain(f"waiting for the node: {error}")
                 connected, warned = False, True

@@ -123,6 +123,11 @@ class FollowStream(Stream):
 
     # -- patterns --------------------------------------------------------------------------------------------
 
+    @property
+    def patterns(self) -> list[Pattern]:
+        """The patterns that are followed."""
+        return [added.patterns[text] for text, added in self._patterns.items()]
+
     def add(self, number: int, patterns: Iterable[Pattern]) -> None:
         """Start following these patterns. Raises RequestError if there are too many."""
         added = Added(self, number, {p.text: p for p in patterns if p.text not in self._patterns})
@@ -165,7 +170,7 @@ class FollowStream(Stream):
         self._newest.clear()
         self._adding.clear()
         self._begin = Begin(self.id, kind, reason)
-        sweep = self._sweep([added.patterns[text] for text, added in self._patterns.items()])
+        sweep = self._sweep(self.patterns)
         self._pass, self._pass_number = Pass(kind, sweep, self._replica.known, context), self._number
 
     def _sweep(self, patterns: Iterable[Pattern]) -> Sweep:

@@ -17,6 +17,7 @@ from kvnode.core.path import Pattern
 from kvnode.core.ticks import Known
 from kvnode.core.view import holds_only
 from kvnode.data.counters import run_name
+from kvnode.security.rights import Rights
 from kvnode.transport.callbacks import callback
 from kvnode.transport.connection import Connection, ConnectionClosed
 
@@ -31,6 +32,7 @@ from .outline import OutlineStream
 from .resuming import Resumption, has_peers
 from .rows import RowEncoder, Scope
 from .shared import Shared
+from .sight import patterns_of, sees_any
 from .snapshots import Snapshot
 from .streams import BackupStream, Emit, EventStream, Stream
 from .validation import (
@@ -40,6 +42,7 @@ from .validation import (
     checked_path,
     checked_patterns,
     checked_scope,
+    failure,
     is_lost,
     obtainable,
 )
@@ -114,6 +117,28 @@ class OpenStreams:
         """Start driving the streams."""
         self._tasks.start_soon(self._pump.run)
         self._tasks.start_soon(self._resume_when_drained)
+
+    def change_rights(self, rights: Rights) -> None:
+        """Apply the user's new rights. End the streams of which nothing is left to read, and restart the others."""
+        tree = self._driver.replica.tree
+        followed = {stream.id: _followed_by(stream) for stream in self._streams.values()}
+        readable = {id: patterns for id, patterns in followed.items() if sees_any(self._gate, patterns, tree)}
+        self._gate.rights = rights
+        for id, patterns in readable.items():
+            if patterns and not sees_any(self._gate, patterns, tree):
+                self.end(id)
+                self._send(failure(id, _no_longer_readable(patterns)))
+        self.begin_anew()
+
+    def _check_still_readable(self, patterns: list[Pattern]) -> None:
+        """Raise RequestError for a stream that has lost its last right while its client was away.
+
+        The system tree is left out. Most rights there follow from others, and show only in the entries that exist.
+        """
+        if not patterns or any(pattern.prefix[:1] == ("@",) for pattern in patterns):
+            return
+        if not sees_any(self._gate, patterns, self._driver.replica.tree):
+            raise _no_longer_readable(patterns)
 
     def begin_anew(self) -> None:
         """Restart watch and follow streams, because what the client may see has changed."""
@@ -282,6 +307,8 @@ class OpenStreams:
 
     def _events(self, request: p.Events) -> None:
         stream = EventStream(request.id, request.credits, checked_scope(request, self._gate.view))
+        if request.has_read:
+            self._check_still_readable(patterns_of(stream.scope))
         now = self._driver.now().mono
         if request.back_ms > 0:
             for event, row in self._shared.recent.within(request.back_ms, now):
@@ -307,6 +334,8 @@ class OpenStreams:
             latest=request.latest,
             filtered=filtered,
         )
+        if request.has_read:
+            self._check_still_readable(patterns_of(watch.scope))
         self._open(watch)
         self._watches.add(watch)
         self._begin(watch, request, context)
@@ -317,6 +346,8 @@ class OpenStreams:
             self._change_patterns(stream, request)
             self._touch(stream)
             return
+        if request.has_read:
+            self._check_still_readable(checked_patterns(request.add))
         context = _context_of(request)
         filtered = None
         if self._gate.view is not None and request.had_peers is not None:
@@ -446,6 +477,18 @@ class OpenStreams:
         if isinstance(stream, (WatchStream, FollowStream)):
             stream.begin(p.FULL)
             self._touch(stream)
+
+
+def _followed_by(stream: Stream) -> list[Pattern]:
+    """Return the patterns of a stream. One that ends by itself has none."""
+    if isinstance(stream, (WatchStream, EventStream)):
+        return patterns_of(stream.scope)
+    return stream.patterns if isinstance(stream, FollowStream) else []
+
+
+def _no_longer_readable(patterns: list[Pattern]) -> RequestError:
+    others = " or the other patterns of this stream" if len(patterns) > 1 else ""
+    return RequestError("denied", f"you may no longer read {patterns[0].text}{others}")
 
 
 def _context_of(request: p.Watch | Follow) -> Known | None:

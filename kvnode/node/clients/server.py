@@ -17,6 +17,7 @@ from kvnode.data.text.prometheus import Metric
 from kvnode.node.application import Application
 from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
 from kvnode.node.driver import Driver
+from kvnode.node.logins import TooManyLogins
 from kvnode.node.membership import OPERATOR, Caller, Membership
 from kvnode.transport.connection import Connection
 from kvnode.transport.frame_reader import Frames
@@ -69,7 +70,10 @@ class ClientServer(Shared):
         Return the reason if the client was refused.
         """
         if hello.auth is not None and self.membership.is_secured:
-            caller = await self.membership.log_in(caller, hello.auth, connection.peer)
+            try:
+                caller = await self.membership.log_in(caller, hello.auth, connection.peer)
+            except TooManyLogins:
+                return await refuse(connection, "overloaded", "too many passwords are waiting to be checked; try again")
         if not caller.is_known:
             return await refuse(connection, "login_required", caller.refusal)
         frames.known()  # a client without a key is held to the greeting's frame size until it has logged in

@@ -161,8 +161,7 @@ class ClientSession:
     def rights_changed(self) -> None:
         """Handle a trust set change, restarting the client's streams if its rights differ."""
         if not self._shared.membership.still_admits(self._caller):
-            self._gate.rights = Rights(())
-            self._connection.close("the login was withdrawn")
+            self._dismiss("the login was withdrawn")
             return
         self._trust.changed()
         rights = self._shared.membership.rights(self._caller)
@@ -172,8 +171,14 @@ class ClientSession:
             self._connection.close("the user's rights have changed")  # a session is set up for these when it begins
             return
         if rights.terms != before.terms:
-            self._gate.rights = self._shared.access.effective_rights(rights)
-            self._streams.begin_anew()
+            self._streams.change_rights(self._shared.access.effective_rights(rights))
+
+    def _dismiss(self, why: str) -> None:
+        """Tell the client that it is no longer admitted, and close the connection."""
+        self._gate.rights = Rights(())
+        self._connection.queue(framed(p.Fail(0, "login_required", why)))
+        self._connection.push()
+        self._connection.close(why)
 
     def peers_changed(self) -> None:
         """See :meth:`OpenStreams.peers_changed`."""
@@ -237,8 +242,7 @@ class ClientSession:
     async def _close_after(self, visit: Visit) -> None:
         while (left_s := visit.until_s - SYSTEM.now().timestamp()) > 0:  # noqa: ASYNC110  # a set clock raises no event
             await anyio.sleep(min(left_s, VISIT_CHECK_S))
-        self._gate.rights = Rights(())
-        self._connection.close("the visit has ended")
+        self._dismiss("the visit has ended")
 
     async def _close_when_idle(self) -> None:
         """Close the connection if the client has silently disappeared. Until then, its login is in use."""

@@ -31,7 +31,7 @@ ARGUMENTS = {
     "user": "eva", "take": list, "statements": [], "paths": [Path.parse("a")],
     "welcome": None, "key": PrivateKey.generate(), "trust": [],
 }  # fmt: skip
-ENDLESS = {"watch", "follow", "events", "resume_watch", "link_changes", "keep"}
+ENDLESS = {"watch", "follow", "events", "resume_watch", "link_changes", "keep", "until_shut_out"}
 IMMEDIATE = {"close", "post", "post_batch"}
 
 

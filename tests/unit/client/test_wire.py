@@ -38,10 +38,10 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     ),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
-        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False, None],
+        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False, None, False],
     ),
     (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, [], None, None]),
-    (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9, None]),
+    (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9, None, False]),
     (p.Status(7), [72, 7]),
     (p.GcExplain(7, ("a",)), [73, 7, ["a"]]),
     (p.Retire(7, "n"), [74, 7, "n"]),
@@ -78,7 +78,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Chunk(7, b"d"), [106, 7, b"d"]),
     (
         fm.Follow(7, 2, ("a.#",), 10, ("b",), True, False, True, {INC: (1, 3)}, True, 50),
-        [107, 7, 2, ["a.#"], 10, ["b"], True, False, True, {INC: [1, 3]}, True, 50, 0, 0, None, None],
+        [107, 7, 2, ["a.#"], 10, ["b"], True, False, True, {INC: [1, 3]}, True, 50, 0, 0, None, None, False],
     ),
     (fm.Changes(7, ("a.#",), 50, 10, b"p"), [108, 7, ["a.#"], 50, 10, b"p"]),
     (tm.TrustGet(7, b"h"), [109, 7, b"h", 0]),

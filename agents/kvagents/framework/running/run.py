@@ -21,7 +21,7 @@ from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
-from kvagents.framework.running.late_key import run_with_key
+from kvagents.framework.running.late_key import report_shut_out, run_with_key
 from kvagents.framework.running.server import Launch, first_node
 from kvnode.client import Client, KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in
@@ -88,7 +88,7 @@ async def _serve_until_restart(
     agent: Agent[Any] | None = None
     author = f"{kind.kind}/{name}"
     try:
-        options = Options(write_without_disk=True, hands_over=kind.hands_over)
+        options = Options(write_without_disk=True, hands_over=kind.hands_over, on_shut_out=report_shut_out)
         async with connect(addresses, author=author, patient=True, identity=identity, options=options) as kv:
             if not overrides:  # writing those waits too, and logs why
                 await first_node(kv)

@@ -16,6 +16,7 @@ from anyio import to_thread
 from anyio.abc import TaskStatus
 
 from kvagents.framework import CannotServe, report_health
+from kvagents.framework.running.late_key import report_shut_out
 from kvagents.framework.toolbox.topics import EXACT
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
@@ -45,7 +46,9 @@ OWN_FILES: Final = 32
 """If the system allows few open files, this many stay free for the node's socket and the broker's folder."""
 
 STATISTICS_EVERY_S: Final = 10.0
-CLIENT_OPTIONS: Final = ClientOptions(write_without_disk=True, hands_over=EXACT, dates_events=True)
+CLIENT_OPTIONS: Final = ClientOptions(
+    write_without_disk=True, hands_over=EXACT, dates_events=True, on_shut_out=report_shut_out
+)
 
 
 @dataclass(frozen=True, slots=True)
