@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+import anyio
 import msgspec
 
 from kvnode.client import Child, History, errors
@@ -46,6 +47,9 @@ class Trust:
 
     async def get(self):
         return self.found
+
+    async def until_shut_out(self):
+        await anyio.sleep_forever()
 
 
 @dataclass

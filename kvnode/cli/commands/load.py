@@ -12,6 +12,7 @@ import stat
 from collections.abc import AsyncIterator, Callable
 from dataclasses import asdict
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 
 import asyncclick as click
@@ -23,13 +24,15 @@ from kvnode.cli.command import command
 from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.entries.loading import BATCH_BYTES, BATCH_PATHS, Counts, Loader, await_saved
-from kvnode.cli.errors import CliError, complain
+from kvnode.cli.entries.piped import Pipe
+from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.halfway import AGAIN, halfway, portion
 from kvnode.cli.inputs.file_rows import rows_of
 from kvnode.cli.inputs.lines import Item, item_of, opened, record_of
 from kvnode.cli.output.progress import Progress
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
+from kvnode.transport.tasks import guarded_by
 
 _SKIPPED: Final = (("@", "nodes"), ("@", "partial"))
 """Subtrees that only nodes write."""
@@ -58,14 +61,18 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
 
     A file is checked first, so a malformed line means that nothing is written. From a pipe, lines are written as they
     arrive, so one kv load - can serve a long-running script. A load that stops halfway says what it has written.
+
+    The changes of a running kv watch are written however late they come. Any line of a watch or a listing that is left
+    out of a pipe is named at once. For a watch, the exit code is then 4.
     """
     out = console.output()
     counts = Counts()
     slashes: dict[Path, None] = {}
     loaded = LoadedEntries()
+    pipe = Pipe(datetime.now(UTC))
     with opened(file) as (fd, name):
         size = os.fstat(fd).st_size if stat.S_ISREG(os.fstat(fd).st_mode) else None
-        async with console.session() as link:
+        async with console.session() as link, guarded_by(partial(_fail_when_shut_out, link)):
             advice = AGAIN if size is not None else "send the remaining lines again"
             with halfway(advice), Progress(size) as progress:
 
@@ -83,11 +90,11 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
                 if versions:
                     await _load_versions(link, rows_of(fd, name, check=check), counts, told)
                 elif size is None:
-                    loader = Loader(link, counts, ack, told)
-                    items = _items(rows_of(fd, name, loader.flush, check), counts, slashes, may_be_live=True)
-                    await _stream(loaded.noting(items), loader)
+                    loader = Loader(link, counts, ack, told, left_out=pipe.report_left_out)
+                    rows = rows_of(fd, name, partial(_pause, loader, pipe), check, pipe.on_line)
+                    await _stream(loaded.noting(_items(rows, counts, slashes, pipe)), loader)
                 else:
-                    items = _items(rows_of(fd, name, check=check), counts, slashes, may_be_live=False)
+                    items = _items(rows_of(fd, name, check=check), counts, slashes)
                     await Loader(link, counts, ack, told).write(loaded.noting(items))
             await await_saved(link, ack)
             await loaded.report(link)
@@ -95,6 +102,12 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
     if slashes and out.human:
         first = next(iter(slashes))
         complain(f"the slashes in {first} are not separators ({counted(len(slashes), 'path')} like this): {DOTS}")
+    if pipe.lost:
+        raise CliError(f"{counted(pipe.lost, 'line was', 'lines were')} not written", Exit.REFUSED)
+
+
+async def _fail_when_shut_out(link: CommandSession) -> None:
+    raise await link.client.trust.until_shut_out()
 
 
 def _summary(counts: Counts, versions: bool) -> str:
@@ -109,22 +122,34 @@ def _summary(counts: Counts, versions: bool) -> str:
 
 
 async def _items(
-    lines: AsyncIterator[tuple[str, dict[str, Any]]], counts: Counts, slashes: dict[Path, None], *, may_be_live: bool
+    lines: AsyncIterator[tuple[str, dict[str, Any]]],
+    counts: Counts,
+    slashes: dict[Path, None],
+    pipe: Pipe | None = None,
 ) -> AsyncIterator[Item]:
     spelled: dict[Path, str] = {}
     async for where, row in lines:
         counts.paths += 1
-        item = item_of(where, row, datetime.now(UTC) if may_be_live and "dot" in row else None)
+        item = item_of(where, row)
         if item is None:
             continue
+        if pipe is not None:
+            item = pipe.judge(where, row, item)
         if not row["path"].isascii() and spelled.setdefault(item.path, row["path"]) != row["path"]:
             complain(f"{where}: {item.path} appeared earlier in another Unicode spelling; this value wins")
         if item.path[:2] in _SKIPPED:
             counts.skipped += 1
+            if pipe is not None:
+                pipe.report_left_out(item.path, "a record that only nodes write")
             continue
         if item.saved_by is None and "/" in row["path"] and has_slash(item.path):
             slashes[item.path] = None
         yield item
+
+
+async def _pause(loader: Loader, pipe: Pipe) -> None:
+    await loader.flush()
+    pipe.on_drained()
 
 
 async def _stream(items: AsyncIterator[Item], loader: Loader) -> None:

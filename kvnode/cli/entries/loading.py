@@ -53,6 +53,7 @@ class Loader:
 
     `told` is called after each batch, once `counts` is updated. A refusal by the node aborts the load, or is passed to
     `refused` with the reason. With an `importer`, that is the author, and the values of all other authors stay.
+    `left_out` gets the path of each saved value that is not written, and what that value is.
     """
 
     def __init__(
@@ -63,7 +64,10 @@ class Loader:
         told: Callable[[], None],
         refused: Callable[[Path, str], None] | None = None,
         importer: str | None = None,
+        *,
+        left_out: Callable[[Path, str], None] = lambda path, what: None,
     ) -> None:
+        self._left_out: Final = left_out
         self._link: Final = link
         self._counts: Final = counts
         self._ack: Final = ack
@@ -127,8 +131,10 @@ class Loader:
         match sort := self._saved.sort(item):
             case Sort.COMMAND:
                 self._counts.commands += 1
+                self._left_out(item.path, "a saved command")
             case Sort.READING:
                 self._counts.readings += 1
+                self._left_out(item.path, "a saved reading of a device")
             case Sort.STATE | Sort.RECORD:
                 self._fillers[item.path] = sort
         return sort not in (Sort.COMMAND, Sort.READING)
@@ -192,6 +198,7 @@ class Loader:
                 self._counts.skipped += 1
             else:
                 self._counts.readings += 1
+            self._left_out(present.path, "a saved state, of which the node has its own")
             return True
         if self._importer is not None and self._refused is not None:
             self._refused(present.path, f"{present.author} has written another value, which stays")

@@ -1,7 +1,8 @@
 """Reads rows from a file in the JSON Lines, JSON or YAML format that ``kv`` prints, or from a map of paths to values.
 
 JSON with one object per line is streamed and may be of any length. This includes the output of ``kv list`` with
-``--format json``. Any other layout is read whole, up to :data:`MAX_DOCUMENT_CHARS`.
+``--format json``. So are the first lines of a pipe for as long as each is a whole ``PATH: VALUE``. Any other layout is
+read whole, up to :data:`MAX_DOCUMENT_CHARS`.
 """
 
 from __future__ import annotations
@@ -28,6 +29,11 @@ _OF_LIST: Final = f"{_BLANK}[]"
 
 _YAML: Final = re.compile(r"\s*(- |---|path:|#|\S+\.\S+:\s)")
 """The possible beginnings of YAML that is meant to be loaded."""
+_ENTRY: Final = re.compile(r"[^\s#]\S*\.\S+:\s+[^\s|>#]")
+"""The beginning of a YAML entry whose value starts on the same line."""
+_ANCHOR: Final = re.compile(r"[\s\[{]&\S")
+_UNFOLDED_CHARS: Final = 72
+"""Programs that write YAML continue a text on the next line only if this one is longer."""
 
 Line = tuple[int, str]
 Row = tuple[str, dict[str, Any]]
@@ -35,11 +41,17 @@ Check = Callable[[str, dict[str, Any]], object]
 """Gets the location and the object of a row, and raises CliError if that is invalid."""
 
 
-async def rows_of(fd: int, name: str, drained: Drained | None = None, check: Check | None = None) -> AsyncIterator[Row]:
+async def rows_of(
+    fd: int,
+    name: str,
+    drained: Drained | None = None,
+    check: Check | None = None,
+    on_line: Callable[[Any], None] = lambda item: None,
+) -> AsyncIterator[Row]:
     """Yield the location (for messages) and object of each row that has a path. Raises CliError.
 
     `check` gets each row before the first is yielded, so a file of lines is read twice. The lines of a pipe cannot
-    wait for its end, and are checked one by one.
+    wait for its end, and are checked one by one. `on_line` gets each of those that is JSON, with or without a path.
     """
     start = os.lseek(fd, 0, os.SEEK_CUR) if stat.S_ISREG(os.fstat(fd).st_mode) else None
     lines = read_lines(fd, name, drained)
@@ -48,12 +60,21 @@ async def rows_of(fd: int, name: str, drained: Drained | None = None, check: Che
         return
     around = _OF_LIST if first[1].lstrip().startswith("[") else _BLANK
     if not _is_json(first[1].strip(around)):
+        if start is None:
+            _check_first_line(first, name)
+            while first is not None and (entry := _whole_entry(first[1])) is not None:
+                for row in _checked([(f"{name}, line {first[0]}", entry)], name, check):
+                    yield row
+                first = await anext(lines, None)
+            if first is None:
+                return
         items = [item async for item in _document(first, lines, name)]
         for row in _checked(items, name, check):
             yield row
         return
     if check is None or start is None:
         async for item in _by_line(first, lines, name, around):
+            on_line(item[1])
             for row in _checked([item], name, check):
                 yield row
         return
@@ -62,6 +83,33 @@ async def rows_of(fd: int, name: str, drained: Drained | None = None, check: Che
     os.lseek(fd, start, os.SEEK_SET)
     async for row in rows_of(fd, name, drained):
         yield row
+
+
+def _check_first_line(first: Line, name: str) -> None:
+    """Raise CliError if nothing that follows could make a document of this line. A pipe may not end for days."""
+    number, text = first[0], first[1].strip()
+    if text[0] not in "[{":
+        if ":" not in text and text[0] not in "-#%?":
+            raise _no_rows(name, first, "")
+        return
+    try:
+        list(json_text.load_all(text))
+    except json.JSONDecodeError as exc:
+        if exc.pos < len(text):
+            raise _not_json(f"{name}, line {number}", exc) from None
+    except (ValueError, RecursionError):
+        return  # reported with the whole document
+
+
+def _whole_entry(text: str) -> Any:
+    """Return a line of YAML as a map of one path, or None if it is anything else or may be continued."""
+    may_be_folded = len(text) > _UNFOLDED_CHARS and len(text.split()) > 2 and text.rstrip()[-1] not in "\"']}"
+    if may_be_folded or not _ENTRY.match(text) or _ANCHOR.search(text):
+        return None
+    try:
+        return next(_yaml_rows(text), None)
+    except _NoRows:
+        return None
 
 
 def _checked(items: Iterable[tuple[str, Any]], name: str, check: Check | None) -> list[Row]:

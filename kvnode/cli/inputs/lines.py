@@ -13,9 +13,8 @@ import binascii
 import os
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from datetime import datetime, timedelta
-from typing import Any, Final
+from contextlib import contextmanager
+from typing import Any
 
 import msgspec
 
@@ -25,8 +24,6 @@ from kvnode.cli.inputs.stdin import STDIN_FD
 from kvnode.codec.values import from_json, pack
 from kvnode.core.path import Path, typed
 from kvnode.data.counters import counter_of_run_share, is_number, share_among
-
-_LIVE: Final = timedelta(seconds=10)
 
 
 class Item(msgspec.Struct, frozen=True):
@@ -85,11 +82,8 @@ class _Plain(msgspec.Struct):
     value: Any
 
 
-def item_of(where: str, row: dict[str, Any], now: datetime | None = None) -> Item | None:
-    """Return a row's winning version (greatest stamp, then dot), or None if it has no value. Raises CliError.
-
-    Give the time `now` for the rows of a pipe, where ``kv watch`` may pass on changes as they happen.
-    """
+def item_of(where: str, row: dict[str, Any]) -> Item | None:
+    """Return a row's winning version (greatest stamp, then dot), or None if it has no value. Raises CliError."""
     if "value" not in row and "versions" not in row and row.keys() & {"node", "below"}:
         raise usage(f"{where}: no value; export with kv list, without --keys")
     try:
@@ -98,7 +92,7 @@ def item_of(where: str, row: dict[str, Any], now: datetime | None = None) -> Ite
                 raise usage(f"{where}: a lease can be loaded only from the output of kv dump")
             plain = msgspec.convert(row, _Plain)
             value = from_json(plain.value)
-            return Item(Path.parse(typed(plain.path)), value, pack(value), None, saved_by=_saved_by(row, now))
+            return Item(Path.parse(typed(plain.path)), value, pack(value), None, saved_by=_saved_by(row))
         line = msgspec.convert(row, _Line)
         path = Path.parse(typed(line.path))
         if not line.versions:
@@ -113,14 +107,9 @@ def item_of(where: str, row: dict[str, Any], now: datetime | None = None) -> Ite
         raise usage(f"{where}: not a line of a dump: {exc}") from None
 
 
-def _saved_by(row: dict[str, Any], now: datetime | None) -> str | None:
-    """Return the author in a row that ``kv`` has printed, unless that has only just been written."""
-    if "dot" not in row:
-        return None
-    with suppress(TypeError, ValueError):
-        if now is not None and abs(now - datetime.fromisoformat(row.get("time", ""))) < _LIVE:
-            return None
-    return str(row.get("author") or "")
+def _saved_by(row: dict[str, Any]) -> str | None:
+    """Return the author in a row that ``kv`` has printed, or None for a row from a script."""
+    return str(row.get("author") or "") if "dot" in row else None
 
 
 def record_of(where: str, row: dict[str, Any]) -> bytes:
