@@ -16,6 +16,7 @@ pytestmark = pytest.mark.slow
 GUARD = "while: temp < 20, do: {out: false}, else: {out: true}"
 FREEZER = "while: temp > 20, do: {out: false}, else: {out: true}"
 HEATER = "while: temp < 20, do: {out: true}, else: {out: false}"
+COOLER = "while: temp > 20, do: {out: true}, else: {out: false}"
 PAUSE = f"change {RULE} {{paused: '2027-03-01T12:03:00Z'}}"
 RELAY = "relay home.out on bus"
 NUMBER = "setpoint home.out on bus"
@@ -43,6 +44,7 @@ STORIES = {
     "inlet that must shut": (RELAY + " {fail_safe: false}", FREEZER, "false", "goes off"),
     "pump that must run": (RELAY + " {fail_safe: true}", HEATER, "true", "stays on"),
     "pump that may rest": (RELAY + " {fail_safe: true}", GUARD, "false", "stays off"),
+    "sump pump that is off by else": (RELAY + " {fail_safe: true}", COOLER, "false", "stays off"),
     "airing": (DEGREES, from_to(12, 21), "21", "goes to 21"),
     "cooling": (DEGREES, from_to(30, 24), "24", "goes to 24"),
     "raised wallbox": (NUMBER, from_to(16, 6), "6", "goes to 6"),
@@ -78,6 +80,29 @@ def test_an_output_goes_off_or_stays_and_is_named(name, end):
         out=out,
     )
     assert said(journal) == [f"home.out {words}"]
+
+
+def test_the_plan_names_an_output_that_is_removed_while_its_rule_keeps_it_off():
+    journal = live(GUARD, "delete agent.mqtt.bus.home_out\nfor 10 s expect real home.out = false", out=RELAY)
+    assert said(journal) == ["home.out stays off"]
+
+
+def test_a_trial_undoes_a_pause_of_a_device():
+    play("""
+        hosts pi
+        device bus mqtt on pi
+        contact home.cause on bus
+        relay home.freezer on bus
+        entry agent.rules.house.pause {in: home, when: cause, if: value, do: [{freezer: false}, 30 s, {freezer: true}]}
+        run 6 s
+        turn home.freezer true
+        agent rules house on pi
+        run 9 s
+        press home.cause
+        expect real home.freezer = false
+        trial starts
+        within 5 s expect real home.freezer = true
+    """)
 
 
 @each_end

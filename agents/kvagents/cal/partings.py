@@ -54,7 +54,7 @@ def partings_of(former: Iterable[Listed], present: Collection[Listed]) -> dict[P
             continue
         authors = (f"cal/{match.entry[2]}",)
         is_unfinished = match.end is not None or match.value is True
-        own = [Parting(match.dest, match.value, match.end, authors, is_named=is_unfinished)]
+        own = [Parting(match.dest, match.value, match.end, authors, is_finished=not is_unfinished)]
         if match.end is True:  # it is on between the events
             own.append(Parting(match.dest, True, None, authors))
         partings[match.entry] = own

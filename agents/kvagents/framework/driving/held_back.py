@@ -2,8 +2,8 @@
 
 So there is no fail-safe value, no safety hold, and no change by the old controller that could count as a manual change.
 
-There is one exception. A rule that goes on trial switches off what its run has switched on, and that command arrives
-just after the trial has taken the output. It is carried out if it is the first one.
+There is one exception. A rule that goes on trial undoes what its run has begun, and that command arrives just after
+the trial has taken the output. It is carried out if it is the first one.
 """
 
 from __future__ import annotations
@@ -19,11 +19,12 @@ import anyio
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import Output
-from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvagents.framework.supervision.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change
 from kvnode.model.holds import Intent, Mark, is_automatic
+from kvnode.model.hosts import agent_of
 from kvnode.model.outcomes import Last, Outcome, Result, holder_of
 from kvnode.model.trial import HELD_BACK
 
@@ -48,23 +49,27 @@ async def hold_back(
 
     errors = output.path / ("trial",)
 
-    async def switch_off(apply: Callable[[Any], Awaitable[Any]]) -> None:
+    last_agent = ""
+
+    async def undo(apply: Callable[[Any], Awaitable[Any]], value: Any) -> None:
         try:
-            await apply(output.converter.to_device(False))
+            await apply(output.converter.to_device(value))
         except Failed as error:
-            link.failed(errors, error.code, f"{output.src} may still be on: {error.message}")
+            link.failed(errors, error.code, f"{output.src} may not have been set back: {error.message}")
 
     def on_change(item: WatchItem) -> None:
-        nonlocal record, may_undo
+        nonlocal record, may_undo, last_agent
         if not isinstance(item, Change) or item.deleted:
             return
+        if str(item.dot) == record.dot:
+            last_agent = agent_of(item.author)
         if str(item.dot) == record.dot and Mark.of(item.author).intent is not Intent.WISH:
             return  # it is over. A wish would be granted again
-        if apply is not None and may_undo and _ends_a_run(item, record, output, link.wall()):
+        if apply is not None and may_undo and _ends_a_run(item, record, last_agent, output, link.wall()):
             may_undo = False
             record = replace(record, time=item.time, dot=str(item.dot), last=Last(str(item.dot), Result(Outcome.SENT)))
             link.outputs.save(output.src, record)
-            tasks.start_soon(switch_off, apply)
+            tasks.start_soon(undo, apply, item.value)
             return
         may_undo &= str(item.dot) == record.dot
         is_renewal = record.last is not None and record.last.result == HELD_BACK and record.last.answers(item)
@@ -83,10 +88,13 @@ async def hold_back(
             link.works(errors)
 
 
-def _ends_a_run(command: Change, record: Record, output: Output, now: datetime) -> bool:
+def _ends_a_run(command: Change, record: Record, last_agent: str, output: Output, now: datetime) -> bool:
+    """Return True if a rule switches off, or takes its own last command back, as after pausing a freezer."""
     is_new = str(command.dot) != record.dot and (now - command.time).total_seconds() <= DEFAULT_COMMAND_AGE_S
-    switches_off = command.value is False and not output.rules.is_action
-    return is_new and switches_off and command.author.startswith("rules/")
+    has_own_safe_value = output.rules.fail_safe is not NOTHING
+    takes_back = agent_of(command.author) == last_agent and not has_own_safe_value
+    undoes = (command.value is False or takes_back) and not output.rules.is_action
+    return is_new and undoes and command.author.startswith("rules/")
 
 
 async def _read_state(link: Link, output: Output, read: Callable[[], Awaitable[Any]]) -> None:

@@ -37,7 +37,7 @@ from kvagents.framework.running.edits import (
 from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.framework.running.trial import split_for_trial
 from kvagents.framework.toolbox.adoption import requested_places
-from kvagents.framework.toolbox.partings import Parting, Partings
+from kvagents.framework.toolbox.partings import Parting, Partings, Way, defies_fail_safe
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT, SOURCES
@@ -163,6 +163,24 @@ def _partings(before: Wiring, after: Wiring) -> Iterator[tuple[Path, tuple[Unjud
         for entry, own in partings.items():
             new = [parting for parting in own if parting not in anyway.get(entry, ())]
             yield entry, tuple(_unjudged(parting, before, after) for parting in new if parting.output not in made_safe)
+        if kind.role is Role.CONTROLLER:
+            yield from _removed_while_off(before, after, root, besides=partings)
+
+
+def _removed_while_off(
+    before: Wiring, after: Wiring, root: Path, *, besides: Partings
+) -> Iterator[tuple[Path, tuple[Unjudged, ...]]]:
+    """Yield the entries that keep an output off which the edit removes. Its agent starts nothing as it lets go."""
+    removed = before.survey.points.keys() - after.survey.points.keys()
+    former = before.survey.plans.get(root)
+    if not removed or former is None:
+        return
+    if_deleted = before.survey.kinds[root].partings(former.plan.bindings, Config(root, {}), {}, before.entries)
+    for entry, own in if_deleted.items():
+        off = [parting for parting in own if parting.output in removed and parting.value is False]
+        if off and entry not in besides:
+            staying = (_unjudged(parting._replace(way=Way.STAYS), before, after) for parting in off)
+            yield entry, tuple(one for one in staying if not defies_fail_safe(one.point, False))
 
 
 def _partings_under(wiring: Wiring, before: Wiring, root: Path) -> Partings:

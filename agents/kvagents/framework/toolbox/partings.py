@@ -66,6 +66,8 @@ class Parting(NamedTuple):
     """True if the entry is known to be in force. Otherwise only the output's last command can show that."""
     is_named: bool = True
     """False if the output needs no mention when it stays."""
+    is_finished: bool = False
+    """True if the entry has left the output at rest. It is then named only if its fail-safe value is another."""
     is_paused: bool = False
     """True if nothing moves now. A paused rule still switches off, in its own time, what its end would switch off."""
 
@@ -170,7 +172,7 @@ def fate_of(parting: Parting, state: PointState, point: Point) -> Fate | None:
         return Fate(parting, Verdict.OVERRULED, end) if is_outdated else None
     if end is not None:
         return None if parting.is_paused else Fate(parting, Verdict.MOVES, end)
-    return _staying(parting, state) if _is_own(parting, state) and not _is_manual(state) else None
+    return _staying(parting, state, point) if _is_own(parting, state) and not _is_manual(state) else None
 
 
 def _fate_of_hold(parting: Parting, state: PointState, point: Point, decision: Decision) -> Fate | None:
@@ -181,12 +183,13 @@ def _fate_of_hold(parting: Parting, state: PointState, point: Point, decision: D
             back = False
         if (end := last_value(parting._replace(end=back), point)) is not None:
             return Fate(parting, Verdict.MOVES, end)
-    return _staying(parting, state) if (decision.safety or decision.by) in parting.authors else None
+    return _staying(parting, state, point) if (decision.safety or decision.by) in parting.authors else None
 
 
-def _staying(parting: Parting, state: PointState) -> Fate | None:
+def _staying(parting: Parting, state: PointState, point: Point) -> Fate | None:
     """Name an output that stays. Skip it if it has switched back, or if its value will run out."""
-    if parting.value is None or not parting.is_named:
+    is_at_rest = parting.is_finished and not defies_fail_safe(point, parting.value)
+    if parting.value is None or is_at_rest or not parting.is_named:
         return None
     is_pending = state.result is not None and state.result.outcome is Outcome.PENDING
     has_switched = state.reading is not None and state.reading.value is (not parting.value) and not is_pending
