@@ -284,6 +284,8 @@ class Decision:
     """The value that the output takes once its last command has run out, if that is a lease or must be renewed."""
     renew_within: float | None = None
     """The seconds after which a command runs out."""
+    before_stop: Any = None
+    """The value that the fail-safe value of a stop has replaced. An agent that is back within a minute sends it."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -320,7 +322,7 @@ _FLAGS: Final = ("busy", "fail_safe", "safety_due", "unexplained", "stays")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys((_MANUAL_CHANGE_KEY, "by", "safety", "outdated", "lost"), str),
     **dict.fromkeys(("since", "until"), datetime),
-    **dict.fromkeys(("goal", "sent", "found", "afterwards", "rest"), object),
+    **dict.fromkeys(("goal", "sent", "found", "afterwards", "rest", "before_stop"), object),
     **dict.fromkeys(_FLAGS, bool),
     **dict.fromkeys(("hold", "command_age", "renew_within"), (int, float)),
     "via": Path,

@@ -23,6 +23,7 @@ The pure modules:
 * ``classification``, ``device_reports``: where a report comes from, and the reaction to it.
 * ``groups``, ``group_events``: what a write to a group means for its members.
 * ``lifecycle``, ``other_hosts``: starts and stops, and merging another host's record.
+* ``restarts``: putting back what the fail-safe value of a short stop has replaced.
 * ``commands``, ``records``: commands and records as data.
 * ``attribution``: the cause of each write and each change, for the record.
 * ``addresses``: whether a record is that of the present device.

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from kvagents.framework.driving import admission, fail_safe, manual, reconcile, request_slot
+from kvagents.framework.driving import admission, fail_safe, manual, reconcile, request_slot, restarts
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
@@ -36,6 +36,7 @@ def start(
     *,
     was_down: bool = False,
     may_be_outdated: bool = False,
+    is_clock_right: bool = True,
 ) -> PartState:
     """Start the binding of an output, and return the part that stands for the output in all other events.
 
@@ -44,13 +45,16 @@ def start(
     """
     part = device.parts.get(key)
     saved = record.decision or Decision()
-    if part is None:
+    is_new = part is None
+    if is_new:
         device.manual_changes.recall(saved, traits.src, device.now, device.wall)
     if part is None or (part.traits.src, part.traits.rules) != (traits.src, traits.rules):
         remove(device, key)
         part = recalled_part(key, traits, record)
         device.parts[key] = part
     part.traits = traits
+    if is_new:
+        restarts.on_start(device, part, is_clock_right=is_clock_right)
     part.binding.start(device.now)
     part.outages.on_start(device.now, was_down=was_down)
     must_read = traits.is_read and part.reports.value is not None and not traits.is_set_at_start
@@ -167,6 +171,8 @@ def stop(device: DeviceState, part: PartState) -> None:
 def leave(device: DeviceState, part: PartState, reason: Reason = Reason.AGENT_STOPPED) -> Write | None:
     """Return the last write before the agent shuts down, unless a safety hold says what is safe."""
     manual.count_hold(device)
+    if reason is Reason.AGENT_STOPPED:
+        restarts.on_stop(part)
     fail_safe.fall_back(part, reason)
     return _last_write(device, part)
 

@@ -227,6 +227,12 @@ class PartState:
     applied: Delivery | None = None
     tried_at: float = -math.inf
 
+    # Only ``restarts`` changes these
+    before_stop: Any = None
+    """The value that the fail-safe value of a stop has replaced."""
+    put_back_by: float | None = None
+    """After a short stop, and until it is decided whether that value returns, the last time at which it may."""
+
     error: str | None = None
     """The code of the error that ``CommandErrors`` has open."""
     origins: list[Any] | None = None

@@ -10,6 +10,7 @@ from kvagents.framework.driving.part.record_versions import RecordVersions
 from kvagents.framework.driving.part.reports import Reports
 from kvagents.framework.driving.part.watchdog import Watchdog
 from kvagents.framework.driving.parts import PartState, Phase, Traits
+from kvagents.framework.driving.restarts import value_to_record
 from kvagents.framework.driving.safety import value_after_hold
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
@@ -69,7 +70,8 @@ def note_decision(part: PartState, manual_change: Decision, ruling: SafetyHold |
     renew_within = traits.rules.renew_within_s
     rest = part.watchdog.rest if renew_within is None or traits.rules.fail_safe is NOTHING else traits.rules.fail_safe
     cause = part.causes.current
-    values = last_value, sent, reported, afterwards, stays, rest
+    before_stop = value_to_record(part)
+    values = last_value, sent, reported, afterwards, stays, rest, before_stop
     facts = manual_change, safety, is_safety_due, is_busy, outdated, values, lost, part.origins, cause
     if facts == part.records.noted:
         return
@@ -99,6 +101,7 @@ def note_decision(part: PartState, manual_change: Decision, ruling: SafetyHold |
         stays=stays,
         rest=rest,
         renew_within=renew_within,
+        before_stop=before_stop,
     )
     part.records.note_decision(decision, facts)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 
-from kvagents.framework.driving import admission, fail_safe, manual, reconcile, repetition
+from kvagents.framework.driving import admission, fail_safe, manual, reconcile, repetition, restarts
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Ask, PartState, Write
@@ -24,6 +24,8 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
         reconcile.pursue_targets(device)
     if now >= presence.reads_until:
         reconcile.end_first_reading(device, part)
+    if now >= restarts.deadline(part):
+        restarts.put_back(device, part)
     if now >= presence.returns_until and presence.end_return(now):
         reconcile.restore(device, was_away=True)
     if part.delivery is not None:
@@ -55,6 +57,7 @@ def deadline(device: DeviceState, part: PartState) -> float:
     return min(
         device.manual_changes.hold_due,
         part.repeat.due,
+        restarts.deadline(part),
         fail_safe.rest_deadline(part),
         part.watchdog.guard_ends,
         part.presence.reads_until,
