@@ -27,6 +27,8 @@ ACKNOWLEDGED: Final = Path(("@", "acknowledged"))
 MAX_RECORDS: Final = 1000
 """The limit per subsystem. Resolved records are evicted first; if all are open, new errors are not recorded."""
 MAX_MESSAGE_CHARS: Final = 500
+UNSEEN: Final = "unseen"
+"""The code for a change on which a rule has not acted. Its record lies below the rule, under the same name."""
 LEFT: Final = "left"
 """The code of the error for an output that has lost its rule. It outlives its subsystem, so no book keeps it."""
 

@@ -19,7 +19,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path, PathError
-from kvnode.data.errors import LEFT, ErrorRecord
+from kvnode.data.errors import LEFT, UNSEEN, ErrorRecord
 
 from .channels import CHANNELS
 from .device_model import Device, Devices, find_devices
@@ -64,6 +64,7 @@ class Headline(StrEnum):
     PERSON = "It is not known whether {name} is at home."
     RULE_LACKS = "The rule “{name}” cannot act without {other}."
     RULE = "The rule “{name}” does not work as it should."
+    RULE_UNSEEN = "The rule “{name}” has not acted on a change."
     STILL_OPEN = "{name} is still open."
     STILL_CLOSED = "{name} is still closed."
     STILL_ON = "{name} is still on."
@@ -98,6 +99,7 @@ ADVICE: Final = {
     Headline.DEVICE: "Check the device and its settings.",
     Headline.PERSON: "Check the phone and its app.",
     Headline.RULE_LACKS: "Bring that back, or edit the rule.",
+    Headline.RULE_UNSEEN: "Check whether something is left to do.",
     Headline.RULE: "Open the rule and check it.",
     **dict.fromkeys((*_LEFT_BEHIND.values(), Headline.NOT_SET), "A rule could not act in time. Set it yourself."),
     Headline.LEFT: "Nothing sets it back any more. Check it, and set it yourself.",
@@ -248,7 +250,8 @@ class Wording:
 
     def _of_rule(self, record: ErrorRecord) -> Explanation:
         is_at_attribute = record.code != "config" and record.message.startswith(f"{record.path}: ")
-        rule = record.path.parent if is_at_attribute and len(record.path) > 4 else record.path
+        is_below_rule = is_at_attribute or record.code == UNSEEN
+        rule = record.path.parent if is_below_rule and len(record.path) > 4 else record.path
         names = {"name": entry_name(rule)}
         subject = str(Path(rule[2:]))
         if record.code in _UNDONE and " was not set to " in record.message and (output := _value_in(record.message)):
@@ -257,7 +260,7 @@ class Wording:
             return Explanation(headline, {"name": self.name_of(output)}, "value", str(output))
         if record.code in _LACKING and (lacking := _value_in(record.message)):
             return Explanation(Headline.RULE_LACKS, names | {"other": self.name_of(lacking)}, "rules", subject)
-        return Explanation(Headline.RULE, names, "rules", subject)
+        return Explanation(Headline.RULE_UNSEEN if record.code == UNSEEN else Headline.RULE, names, "rules", subject)
 
     def _of_devices(self, record: ErrorRecord) -> Explanation | None:
         if record.code == "withdrawn" and (point := _value_in(record.message.rpartition(" announces ")[2])):

@@ -30,6 +30,7 @@ _NEED_DETAIL: Final = (
     Headline.COMMAND,
     Headline.PERSON,
     Headline.RULE,
+    Headline.RULE_UNSEEN,
     Headline.CHANNEL,
     Headline.HOST,
     Headline.HOST_DOWN,

@@ -451,7 +451,7 @@ async def test_a_script_that_reconnects_after_the_broker_gets_its_backlog() -> N
 
 
 async def test_an_overflow_of_the_agents_queue_is_an_error_for_an_hour(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(writer, "MOST_CHANGES", 4)
+    monkeypatch.setattr(writer, "MOST_FLIPS", 4)
     tree = VirtualNode(VALUES)
     async with running(Mqtt(), tree), broker(tree) as parts:
         sensor = Device(parts)

@@ -25,7 +25,7 @@ BRIEF_S: Final = 60.0
 BURST_S: Final = 0.05
 """A state that ends sooner has been held up together with its end, perhaps by a stall that has also broken links."""
 MOST_FLIPS: Final = 20
-"""The number of changes of each reading that the rules can ask for."""
+"""The number of changes of each reading that may wait for the node, and that the rules can ask for."""
 
 
 class Flip(msgspec.Struct, frozen=True):
@@ -46,10 +46,11 @@ class Flip(msgspec.Struct, frozen=True):
 
 
 class BriefState(NamedTuple):
-    """A written on/off value. `written_at` is on the steady clock."""
+    """A written on/off value. Its times are on the steady clock."""
 
     value: bool
     tick: int
+    reported_at: float
     written_at: float
 
 

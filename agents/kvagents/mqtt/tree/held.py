@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from kvagents.framework.tree.brief_states import MOST_FLIPS
 from kvagents.mqtt.session import Answer, Message, Session
 
 from .presence import Present
@@ -11,8 +12,6 @@ from .presence import Present
 MOST_WAITING: Final = 10_000
 """Maximum number of topics whose retained message is held."""
 MOST_WAITING_BYTES: Final = 32 << 20
-MOST_CHANGES: Final = 1_000
-"""Maximum number of on/off values below ``kv/`` that wait ahead of a held one."""
 
 
 class IncomingMessage(NamedTuple):
@@ -42,22 +41,21 @@ class HeldMessages:
 
     def __init__(self) -> None:
         self.items: dict[str, IncomingMessage] = {}
-        self.changes: Final[list[IncomingMessage]] = []
-        """The on/off values that held messages have replaced, the oldest first."""
+        self.changes: Final[dict[str, list[IncomingMessage]]] = {}
+        """The on/off values that each topic's held message has replaced, the oldest first."""
         self._overtaken: set[str] = set()
         self._bytes = 0
 
     def set_aside(self, topic: str) -> IncomingMessage | None:
         """Move a topic's held message to :attr:`changes`. Return one that has been dropped to make room."""
-        self.changes.append(self.items[topic]._replace(answer=None))
+        changes = self.changes.setdefault(topic, [])
+        changes.append(self.items[topic]._replace(answer=None))
         self.supersede(topic)
-        return self.changes.pop(0) if len(self.changes) > MOST_CHANGES else None
+        return changes.pop(0) if len(changes) >= MOST_FLIPS else None
 
     def take_changes(self, topic: str) -> list[IncomingMessage]:
         """Remove and return a topic's part of :attr:`changes`."""
-        taken = [item for item in self.changes if item.message.topic == topic]
-        self.changes[:] = [item for item in self.changes if item.message.topic != topic]
-        return taken
+        return self.changes.pop(topic, [])
 
     def add(self, item: IncomingMessage) -> bool:
         """Hold a message. Return False if there is no room."""

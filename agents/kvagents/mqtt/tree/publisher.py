@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from itertools import chain
 from typing import Any, Final
 
 from kvagents.framework.toolbox.topics import EXACT, TYPED
@@ -194,9 +195,8 @@ class Publisher:
 
     def _write(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
         """Write a message to the tree, after the on/off values that it has replaced. Raises Denied or ValueError."""
-        if self._held.changes:
-            for older in self._held.take_changes(item.message.topic):
-                self._write_one(older, path, guard)
+        for older in self._held.take_changes(item.message.topic):
+            self._write_one(older, path, guard)
         self._write_one(item, path, guard)
 
     def _write_one(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
@@ -254,7 +254,7 @@ class Publisher:
 
     def unsent(self) -> Iterator[Unsent]:
         """Yield the held messages. A will is left out, since its entry in the tree stands for it."""
-        for item in (*self._held.changes, *self._held.items.values()):
+        for item in chain(*self._held.changes.values(), self._held.items.values()):
             if item.replaces is not None:
                 yield Unsent(item, item.author, is_write=True, replaces=item.replaces)
             elif item.present is not None:

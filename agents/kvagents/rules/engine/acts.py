@@ -21,6 +21,8 @@ class Act:
     """The questions that it no longer waits for."""
     authors: dict[Path, str] = field(default_factory=dict)
     """The author of each write, which marks the wishes."""
+    levels: set[Path] = field(default_factory=set)
+    """The writes that merely follow the rule's inputs. Of these, only the newest value matters."""
     may_precede_state: bool = False
     """True if the writes may be stored before the state. If that is lost, the next instance makes the same wishes."""
 

@@ -45,6 +45,7 @@ def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: d
         running.computed[write.path] = value
         if value != previous:
             facts.own_writes.note_due(write.path, value, now - gaps.age(running, key, [write.value], now, {}), now)
+            facts.hindsight.on_own_write(write.path, value, facts.last_change(running.rule, write.value, now), now)
             outputs.write(running, write.path, value, running.rule.author, now)
             outputs.chains.note(write.path, (*running.chain, running.rule.name), now)
         if value is ABSENT:

@@ -182,11 +182,24 @@ class StateRules:
     def _should_be_active(self, running: Running, now: datetime) -> bool:
         """Check ``during``, and then ``until``, or else ``while`` and ``if``. Raises Unknown."""
         rule = running.rule
+        if not rule.during:
+            return self._conditions_hold(running, now)
+        is_inside = self._is_during(running, now)
+        moment = self._facts.moment_for(rule, now)
+        if moment is not None and any(span.look(moment.at, rule.place)[0] for span in rule.during) != is_inside:
+            holds = self._conditions_hold(running, now)
+            if holds and not rule.only_makes_safe:
+                raise self._facts.unseen(rule, "the time")
+            return holds
+        if not is_inside:
+            during = Because.DURING.text(rule.during_text)
+            running.status.note(cause=during, reason=Because.OUTSIDE.text(rule.during_text))
+        return is_inside and self._conditions_hold(running, now)
+
+    def _conditions_hold(self, running: Running, now: datetime) -> bool:
+        rule = running.rule
         state = running.state
         during = Because.DURING.text(rule.during_text)
-        if rule.during and not self._is_during(running, now):
-            running.status.note(cause=during, reason=Because.OUTSIDE.text(rule.during_text))
-            return False
         running.watch_clock(now)
         has_begun = state.active or state.lapsed
         if has_begun and rule.until is not None:

@@ -17,6 +17,7 @@ from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.model.activation import Activation
 from kvagents.rules.model.current_run import UNKNOWN_AGE, CurrentRun
 from kvagents.rules.model.facts import Facts
+from kvagents.rules.model.hindsight import Moment
 from kvagents.rules.model.state import State, TracedRun
 from kvagents.rules.model.status import Status
 from kvagents.rules.model.trigger_marks import TriggerMarks
@@ -66,6 +67,8 @@ class Trigger(NamedTuple):
     change: SeenChange | None = None
     is_found: bool = False
     """True for the first value of a path, of which nobody knows since when it has been so."""
+    moment: Moment | None = None
+    """When it has happened, if it has come late."""
 
 
 class GestureStart(NamedTuple):

@@ -2,27 +2,40 @@
 
 An agent echoes such a state, with the tick of its write; see :mod:`kvagents.framework.tree.brief_states`. If the engine
 has not had that write, it gets the value for one step, and then the present one again. Neither moves a door, since
-the echo has the mark ``[again]``.
+both have the mark ``[again]``. They also name their ages, which ``hindsight`` needs.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from dataclasses import replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
 from kvagents.rules.engine.engine import Engine
 from kvagents.rules.model.facts import Fact
-from kvnode.client import Change, EventItem
+from kvnode.client import Change
 from kvnode.core.path import Path
+from kvnode.data.lateness import repeated
 
 MOST_WRITES: Final = 2000
 """The number of writes that are remembered, which covers all that a start replays."""
 
 
-class _Played(NamedTuple):
+class MissedState(NamedTuple):
+    """A state that has ended. `node` and `tick` name the write with which it began."""
+
     path: Path
+    value: bool
+    agent: str
+    node: str
+    tick: int
+    began_at: datetime
+    ended_at: datetime
+    """The earliest time at which it may have ended."""
+
+
+class _Played(NamedTuple):
+    state: MissedState
     missed: Fact
     present: Fact
 
@@ -34,16 +47,17 @@ class MissedStates:
         self._engine: Final = engine
         self._seen: Final[OrderedDict[tuple[Path, str, int], None]] = OrderedDict()
         """The path, node and tick of each write."""
-        self._echoes: Final[deque[tuple[EventItem, int]]] = deque(maxlen=MOST_WRITES)
+        self._waiting: Final[deque[MissedState]] = deque(maxlen=MOST_WRITES)
         self._played: _Played | None = None
 
     def on_write(self, change: Change) -> None:
         """Note an on/off value that the engine has got."""
         self._note_seen((change.path, change.node, change.dot.tick))
 
-    def on_echo(self, event: EventItem, tick: int) -> None:
-        """Take the echo of a state that has ended."""
-        self._echoes.append((event, tick))
+    def add(self, state: MissedState) -> None:
+        """Take a state that has ended. It is played unless the engine has had its write."""
+        if not self.has_seen(state.path, state.node, state.tick):
+            self._waiting.append(state)
 
     def has_seen(self, path: Path, node: str, tick: int) -> bool:
         """Return True if the engine has had a write, or its echo."""
@@ -57,7 +71,7 @@ class MissedStates:
     @property
     def has_work(self) -> bool:
         """True if :meth:`advance` has more to do."""
-        return self._played is not None or bool(self._echoes)
+        return self._played is not None or bool(self._waiting)
 
     def advance(self, now: datetime) -> None:
         """Give the engine the next missed change. Step the engine before the next call."""
@@ -65,18 +79,23 @@ class MissedStates:
             self._end(self._played, now)
             self._played = None
             return
-        while self._echoes and self._played is None:
-            event, tick = self._echoes.popleft()
-            write = event.path, event.node, tick
-            present = self._engine.facts[event.path]
-            if write not in self._seen and present.value is (not event.value):
-                missed = Fact(event.value, now, event.author)
-                self._engine.on_change(event.path, missed, now)
-                self._played = _Played(event.path, missed, present)
+        while self._waiting and self._played is None:
+            state = self._waiting.popleft()
+            write = state.path, state.node, state.tick
+            present = self._engine.facts[state.path]
+            if write not in self._seen and present.value is (not state.value):
+                missed = _late_fact(state.value, state.agent, state.began_at, now)
+                self._engine.on_change(state.path, missed, now)
+                self._played = _Played(state, missed, present)
             self._note_seen(write)
 
     def _end(self, played: _Played, now: datetime) -> None:
-        if self._engine.facts[played.path] is not played.missed:  # a new write has ended it
+        state = played.state
+        if self._engine.facts[state.path] is not played.missed:  # a new write has ended it
             return
-        self._engine.on_change(played.path, replace(played.missed, value=played.present.value), now)
-        self._engine.on_change(played.path, played.present, now)
+        self._engine.on_change(state.path, _late_fact(not state.value, state.agent, state.ended_at, now), now)
+        self._engine.on_change(state.path, played.present, now)
+
+
+def _late_fact(value: bool, agent: str, happened_at: datetime, now: datetime) -> Fact:
+    return Fact(value, now, repeated(agent, (now - happened_at).total_seconds()))

@@ -15,6 +15,7 @@ from kvagents.rules.engine.engine import Engine
 from kvagents.rules.model.status import RuleError
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.member import Member
+from kvagents.rules.runtime.outbox import REST_S
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.holds import HOLDS, SafetyHold
@@ -33,6 +34,8 @@ class Safety:
         self._present: Final[dict[str, dict[Path, SafetyHold]]] = {}
         """By holder."""
         self._written: Final[dict[Path, tuple[Any, float]]] = {}
+        self._placed_until: dict[Path, float] = {}
+        """The earliest release of each hold that has just been placed. A bouncing contact would flood the tree."""
         self._ignored_since: Final[dict[Path, float]] = {}
         self._told_to_stay: Final[dict[Path, float]] = {}
         """When each hold that an edit has taken from its rule was marked."""
@@ -60,12 +63,18 @@ class Safety:
 
     def writes(self, members: Iterable[Member]) -> dict[Path, dict[Path, Any]]:
         """Return the writes that bring the holds up to date, by rule."""
+        now = anyio.current_time()
+        self._placed_until = {path: time for path, time in self._placed_until.items() if now < time}
         concerned = [member for member in members if self.has_holds(member.rule)]
         # A rule may have the name under which a renamed one still holds. Then the stronger decides.
         owners: dict[Path, Rule] = {}
         for rule in sorted((member.rule for member in concerned), key=lambda rule: rule.priority):
             owners |= {hold.path: rule for hold in self._engine.holds(rule.path)}
         return {member.rule.path: self._writes_of(member, owners) for member in concerned}
+
+    def next_release_s(self) -> float:
+        """Return the time after which :meth:`writes` may release a hold that it has just placed."""
+        return max(min(self._placed_until.values(), default=math.inf) - anyio.current_time(), 0.0)
 
     def has_holds(self, rule: Rule) -> bool:
         """Return True if a rule wants a hold, or the tree has one of it."""
@@ -89,7 +98,7 @@ class Safety:
         for path in list(writes):
             awaits_driver = path in self._renamed and self._engine.is_enforced(present[path])
             awaits_else = self._engine.must_outlast_rule(rule.path, present[path], wall)
-            if awaits_driver or (awaits_else and member.pending.refusal is None):
+            if awaits_driver or path in self._placed_until or (awaits_else and member.pending.refusal is None):
                 del writes[path]
             elif path not in self._renamed and self._must_learn_to_stay(present[path], rule):
                 writes[path] = replace(present[path], then={}, stays=True).entry()
@@ -104,6 +113,8 @@ class Safety:
                 del writes[path]
             else:
                 self._written[path] = value, now
+                if path in owners:
+                    self._placed_until[path] = now + REST_S
         return writes
 
     def _must_learn_to_stay(self, hold: SafetyHold, rule: Rule) -> bool:

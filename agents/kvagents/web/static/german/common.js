@@ -135,6 +135,8 @@ export default {
   "It is not known whether {name} is at home.": "Es ist unbekannt, ob {name} zu Hause ist.",
   "The rule “{name}” cannot act without {other}.": "Der Regel „{name}“ fehlt {other}.",
   "The rule “{name}” does not work as it should.": "Die Regel „{name}“ funktioniert nicht richtig.",
+  "The rule “{name}” has not acted on a change.": "Die Regel „{name}“ hat auf eine Änderung nicht reagiert.",
+  "Check whether something is left to do.": "Prüfen, ob noch etwas zu tun ist.",
   "{name} stays as it is.": "{name} bleibt unverändert.",
   "Nothing sets it back any more. Check it, and set it yourself.":
     "Nichts stellt es mehr zurück. Bitte prüfen und selbst einstellen.",

@@ -10,7 +10,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.tree.writer import MOST_CHANGES, Writer, write_all
+from kvagents.framework.tree.writer import Writer, write_all
 from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import until_next
@@ -229,7 +229,7 @@ async def test_a_chattering_contact_overflows_alone():
         for name, count in [("leak", 4), ("loose", 1500)]:
             for number in range(count):
                 writer.tell(Path((name,)), number % 2 == 0, lazy=True, overflowed=partial(overflows.append, name))
-        assert writer.waiting <= MOST_CHANGES + 2
+        assert writer.waiting <= 4 + 20
         kv.away = False
         await anyio.sleep(60)
     assert (kv.written("leak"), kv.at("loose"), set(overflows)) == ([True, False] * 2, False, {"loose"})

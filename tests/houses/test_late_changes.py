@@ -1,0 +1,146 @@
+"""A change that comes late is not mixed with the present, and a bouncing contact holds up nothing."""
+
+from __future__ import annotations
+
+import pytest
+
+from kvhouse.testing import play
+
+pytestmark = pytest.mark.slow
+
+HOUSE = """
+    hosts attic cellar
+    device sensors gpio on cellar
+    device keypad knx on cellar
+    device board gpio on attic
+    contact home.door on sensors
+    contact home.wet.sink on sensors
+    contact home.wet.bath on sensors
+    contact home.key on keypad
+    relay home.siren on board
+    relay home.main on board
+    entry home.armed false
+    entry home.mode day
+    agent rules house on attic
+    {rules}
+    turn home.door false
+    turn home.key false
+    turn home.wet.sink false
+    turn home.wet.bath false
+    run 90 s
+    set home.main true
+    run 2 s
+"""
+OUTAGES = {
+    "restart": ("stop rules/house", "start rules/house"),
+    "split": ("cut attic from cellar", "heal"),
+    "node": ("stop node@cellar", "start node@cellar"),
+}
+VISIT = "turn home.door true\nrun 2 s\nturn home.door false\nrun 2 s\n"
+ARM = "set home.armed true\nrun 2 s\n"
+DISARM = "set home.armed false\nrun 2 s\n"
+LEAKS = "".join(f"turn home.wet.{at} {wet}\nrun 2 s\n" for wet in ("true", "false") for at in ("sink", "bath"))
+SILENT = "expect 0 writes to home.siren\nexpect error unseen at rules.house\n"
+SOUNDS = "expect real home.siren = true\nexpect no errors\n"
+ALARMS = {
+    "while": ["while: door and armed, do: {siren: true}"],
+    "when": ["when: door, if: value and armed, do: {siren: true}"],
+    "any change": ["when: door, if: armed, do: {siren: true}"],
+    "edge": ["when: {becomes: not door}, if: armed, do: {siren: true}"],
+    "tolerant": ["while: door and not holds(not armed), do: {siren: true}"],
+    "computed": ["compute: {open: door or key}", "while: open and armed, do: {siren: true}"],
+    "flag": ["while: door, do: {open: true}, else: {open: false}", "while: open and armed, do: {siren: true}"],
+}
+
+
+def story(rules: list[str], outage: str, steps: str, before: str = "") -> str:
+    entries = "\n".join(f"entry agent.rules.house.r{n} {{in: home, {rule}}}" for n, rule in enumerate(rules))
+    begin, end = OUTAGES[outage]
+    return f"{HOUSE.format(rules=entries)}\n{before}\n{begin}\nrun 2 s\n{steps}\n{end}\nrun 60 s\n"
+
+
+CASES = [*((form, "restart") for form in ALARMS), ("while", "split"), ("while", "node"), ("when", "node")]
+
+
+@pytest.mark.parametrize(("form", "outage"), CASES)
+def test_a_door_that_was_shut_before_the_arming_sounds_no_siren(form: str, outage: str) -> None:
+    play(story(ALARMS[form], outage, VISIT + ARM) + SILENT + VISIT + "expect real home.siren = true")
+
+
+@pytest.mark.parametrize(("form", "outage"), CASES)
+def test_a_burglar_in_the_gap_sounds_the_siren(form: str, outage: str) -> None:
+    play(story(ALARMS[form], outage, ARM + VISIT) + SOUNDS)
+
+
+def test_a_visit_before_the_disarming_is_reported() -> None:
+    play(story(ALARMS["while"], "restart", VISIT + DISARM, before=ARM) + SILENT)
+
+
+@pytest.mark.parametrize("outage", ["restart", "split"])
+def test_a_key_that_was_turned_off_and_on_again_is_in_doubt(outage: str) -> None:
+    steps = f"turn home.key false\nrun 2 s\n{VISIT}turn home.key true\nrun 2 s"
+    rules = ["while: door and key, do: {siren: true}"]
+    play(story(rules, outage, steps, before="turn home.key true\nrun 2 s") + SILENT)
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+def test_a_key_that_has_only_repeated_its_state_is_not_in_doubt(outage: str) -> None:
+    steps = f"{VISIT}turn home.key true\nrun 2 s"
+    rules = ["while: door and key, do: {siren: true}"]
+    play(story(rules, outage, steps, before="turn home.key true\nrun 2 s") + SOUNDS)
+
+
+def test_a_choice_that_has_changed_since_is_in_doubt() -> None:
+    rules = ["while: door and mode == 'away', do: {siren: true}"]
+    play(story(rules, "restart", VISIT + "set home.mode away") + SILENT)
+
+
+@pytest.mark.parametrize("condition", ['while: door, during: "12:05-13:00"', "while: door and hour >= 12.08"])
+@pytest.mark.parametrize(
+    ("steps", "outcome"), [(VISIT + "run 5 min", SILENT), ("run 5 min\n" + VISIT, SOUNDS)], ids=["before", "within"]
+)
+def test_a_time_condition_counts_only_if_it_has_not_changed_since(condition: str, steps: str, outcome: str) -> None:
+    play(story([f"zone: UTC, {condition}, do: {{siren: true}}"], "restart", steps) + outcome)
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "while: home.wet.sink or home.wet.bath",
+        "while: holds(home.wet.sink) or holds(home.wet.bath)",
+        "while: home.wet.sink + home.wet.bath > 0",
+        "use: {leak: any home.wet.+}, while: leak",
+        "use: {leaks: count home.wet.+}, while: leaks > 0",
+    ],
+)
+def test_two_leaks_that_are_both_dry_again_shut_the_main(condition: str) -> None:
+    play(story([f"{condition}, do: {{main: false}}"], "restart", LEAKS) + "expect real home.main = false")
+
+
+@pytest.mark.parametrize(("before", "after"), [(ARM, DISARM), (DISARM, ARM)], ids=["disarmed", "armed"])
+def test_a_safety_rule_that_only_switches_off_acts_in_doubt(before: str, after: str) -> None:
+    rules = ["while: home.wet.sink and armed, level: safety, do: {main: false}"]
+    play(story(rules, "restart", LEAKS + after, before=before) + "expect 3 writes to home.main")  # on, off, and back
+
+
+def test_a_safety_rule_that_switches_on_does_not_act_in_doubt() -> None:
+    play(story(["while: door and armed, level: safety, do: {siren: true}"], "restart", VISIT + ARM) + SILENT)
+
+
+def test_a_late_state_that_still_holds_acts_beside_a_newer_one() -> None:
+    play(story(ALARMS["while"], "node", "turn home.door true\nrun 2 s\n" + ARM) + SOUNDS)
+
+
+def test_states_of_one_agent_that_were_true_together_act() -> None:
+    steps = "turn home.door true\nrun 2 s\n" + LEAKS + "turn home.door false"
+    play(story(["while: door and home.wet.bath, do: {siren: true}"], "node", steps) + "expect real home.siren = true")
+
+
+def test_a_rule_goes_on_from_its_own_writes() -> None:
+    rules = ["when: door, if: value, do: {armed: {expr: not armed}}"]
+    play(story(rules, "restart", VISIT * 3) + "expect home.armed = true\nexpect no errors")
+
+
+def test_a_late_event_is_not_mixed_with_the_present() -> None:
+    rules = ["when: bell, if: armed, do: {siren: true}"]
+    play(story(rules, "restart", "send home.bell 1\nrun 2 s\n" + ARM) + SILENT)
