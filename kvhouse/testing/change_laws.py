@@ -32,7 +32,7 @@ def starts_need_true_states(journal: Journal) -> Iterator[str]:
         for before, write in pairwise(output.moves):
             if write.cause != "agent" or write.value == before.value:
                 continue
-            if write.value not in (rule.value, rule.otherwise) or _has_other_cause(journal, rule, write):
+            if write.value not in (rule.value, rule.otherwise) or _is_commanded(journal, rule, write):
                 continue
             since = _unsettled_since(journal, write.time)
             views = _views(journal, rule, since, write.time)
@@ -93,7 +93,7 @@ def _is_plain(journal: Journal, rule: Condition) -> bool:
     output = journal.channels[rule.output]
     has_groups = any(channel.role == "group" for channel in journal.channels.values())
     has_contacts = all(channel.role == "contact" for channel in inputs_of(journal, rule).values())
-    is_own = output.attributes.keys() <= {"fail_safe"} and output.path not in journal.trials
+    is_own = not output.attributes and output.path not in journal.trials
     return output.role == "relay" and is_own and has_contacts and not has_groups
 
 
@@ -107,10 +107,8 @@ def _unsettled_since(journal: Journal, time: float) -> float:
         since = earliest
 
 
-def _has_other_cause(journal: Journal, rule: Condition, write: Move) -> bool:
-    """Return True if a command, the end of a hold or a fail-safe value can explain a write."""
-    if journal.channels[rule.output].attributes.get("fail_safe") == write.value:
-        return True
+def _is_commanded(journal: Journal, rule: Condition, write: Move) -> bool:
+    """Return True if a command, or a hold that it has begun, can explain a write."""
     for command in journal.commands:
         if command.path != rule.output or command.value != write.value:
             continue
@@ -177,7 +175,10 @@ def _is_operated(journal: Journal, output: Channel, begin: float, end: float) ->
 
 
 def _is_in_doubt(rule: Condition, inputs: Mapping[str, Channel], span: Span, faults: list[Fault]) -> bool:
-    """Return True if the past is too long to recall, or if several terms that it needs have changed since."""
+    """Return True if the past is too long to recall, or if two terms have changed since the condition became true.
+
+    The change that made it true is one of them. While a rule looks at an ended state, such a switch is unknown.
+    """
     back = max(fault.end for fault in faults)
     began = min(fault.begin for fault in faults)
     changes = [[edge.time for edge in _edges(channel) if began <= edge.time <= back] for channel in inputs.values()]
@@ -187,7 +188,7 @@ def _is_in_doubt(rule: Condition, inputs: Mapping[str, Channel], span: Span, fau
         return False
     if back - span.begin > RECALL_S:
         return True
-    changed_since = [times for times in changes if times and times[-1] > span.begin]
+    changed_since = [times for times in changes if times and times[-1] >= span.begin]
     return len(changed_since) > 1 and not rule.needs_any
 
 

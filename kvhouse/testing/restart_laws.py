@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from .journal import Command, Journal
-from .laws import REACTION_S, _channels
+from .laws import REACTION_S, ROUNDING_S, _channels
 from .wiring import Channel
 
 SOON_S: Final = 60.0
@@ -50,7 +50,7 @@ def restarts_put_back(journal: Journal) -> Iterator[str]:
             commands = _commands(journal, output, interruption.begin, interruption.settled)
             if any(command.form != "set" or command.time > interruption.end for command in commands):
                 continue
-            before = output.at(interruption.begin)
+            before = output.at(interruption.begin - ROUNDING_S)  # the fail-safe value may be sent at once
             wanted = commands[-1].value if commands else before
             allowed = {before, output.attributes.get("fail_safe"), *(command.value for command in commands)}
             what = "restart" if interruption.programs else "edit"
