@@ -5,6 +5,7 @@
 docs/internals/laws.md.
 """
 
+from . import mirror_steps as mirror_steps
 from .devices import SimulatedDevice
 from .house import House, run_house
 from .node import HouseNode

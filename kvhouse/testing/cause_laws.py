@@ -10,7 +10,7 @@ from .causes import ANSWER_S, WANTED, Cause, causes_of, is_confirmed
 from .demands import Demands
 from .journal import Command, Journal
 from .laws import POLL_S, REACTION_S, _channels, _clear_edges, _edges, _is_allowed
-from .mechanism_laws import ARRIVED, TRAVEL_S
+from .mechanism_laws import ARRIVED, TRAVEL_S, shut_position
 from .wiring import Channel, Move
 
 OUTPUTS: Final = ("relay", "setpoint", "action", "blind", "tilt", "door", "pulse", "group")
@@ -152,7 +152,8 @@ def _sensed(output: Demands, begin: float, end: float) -> list[object]:
     """Return the values of an output in a span. A door with one contact counts as open once it has left the floor."""
     values = output.channel.between(begin, end)
     if output.channel.attributes.get("contacts") == 1:
-        return [100 if value else 0 for value in values]
+        shut = shut_position(output.channel)
+        return [shut if value == shut else 100 - shut for value in values]
     return list(values)
 
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from .journal import Fault, Journal, Look
 from .laws import ABSENCE_S, REACTION_S, _age_limit_s, _channels
+from .reflection import reflected
 from .wiring import Channel
 
 ROUNDING: Final = 1
@@ -27,6 +28,7 @@ def entries(path: str, sources: Sequence[Channel], *, is_group: bool) -> dict[st
 
 def derived_is_true(journal: Journal) -> Iterator[str]:
     """A group, a door of contacts or a computed value that is shown as fresh was true a moment ago."""
+    journal = reflected(journal)  # a group is on if any member is really on, mirrored or not
     for look in journal.looks:
         troubles = journal.troubles(look.time - REACTION_S, look.time)
         for path, sources in _derivations(journal).items():
@@ -43,6 +45,7 @@ def derived_is_true(journal: Journal) -> Iterator[str]:
 
 def derived_has_grounds(journal: Journal) -> Iterator[str]:
     """A derived value does not stay fresh without the inputs that decide it. In a healthy house, it is fresh."""
+    journal = reflected(journal)
     derivations = _derivations(journal)
     for earlier, later in pairwise(journal.looks):
         troubles = journal.troubles(earlier.time - REACTION_S, later.time)

@@ -2,17 +2,20 @@
 
 A small model follows the versions of each rule, its input and the wall switches, and lists the changes that the outputs
 should make. They must make just these. The only faults that it knows are restarts of the rules, between two events.
+
+An edit starts nothing. So a mirrored relay, which its rule keeps off, stays off when the rule drops it.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from .editing import BAND
-from .journal import RESTORE, Journal, Version
+from .journal import RESTORE, Journal, Look, Version
 from .laws import REACTION_S, ROUNDING_S
 from .wiring import Channel, Move
 
@@ -40,6 +43,8 @@ class _Model:
         """When the rule took its output, for as long as it has it."""
         self._borrowed: Any = None
         self._is_overruled = False
+        self.kept_off: Final[list[tuple[float, str]]] = []
+        """The time and path of each relay that the rule has dropped while it kept it off."""
 
     def advance(self, time: float) -> None:
         """End a run whose time is up."""
@@ -52,7 +57,7 @@ class _Model:
         has_new_output = self._began is not None and new.output != old.output
         if has_new_output:
             if not self._is_overruled:
-                self._set(self._end_value(), new.time, by_edit=True)
+                self._drop_output(new.time)
             self._is_overruled = False
             self._borrowed = self._values[new.output]
         self._rule = new
@@ -60,6 +65,13 @@ class _Model:
         self.evaluate(new.time, by_edit=True)
         if self._began is not None and not self._is_overruled:
             self._set(new.value, new.time, by_edit=True)
+
+    def _drop_output(self, time: float) -> None:
+        output = self._channels[self._rule.output]
+        if _is_mirrored_relay(output) and not self._rule.seconds:  # a sequence is undone either way
+            self.kept_off.append((time, output.path))
+        else:
+            self._set(self._end_value(), time, by_edit=True)
 
     def on_wall_switch(self, path: str, value: Any) -> None:
         """Note a manual change, which an edit must leave alone."""
@@ -132,6 +144,60 @@ def edits_blame_only_unmoved_doors(journal: Journal) -> Iterator[str]:
 LAWS: Final = (edits_take_effect, edits_change_nothing_else, edits_blame_only_unmoved_doors)
 
 
+def edits_name_what_stays(journal: Journal) -> Iterator[str]:
+    """An error names a relay that an edit has left off, until a person switches it, or its rule takes it back."""
+    for model in _models(journal):
+        for time, path in model.kept_off:
+            ends = [move.time for move in journal.channels[path].moves if move.cause == "hand"]
+            ends += [version.time for version in _versions_for(journal, path)]
+            end = min((later for later in ends if later > time), default=math.inf)
+            for look in journal.looks:
+                is_named = any(_left_output(text) == path for text in look.errors.values())
+                if time + REACTION_S < look.time < end and not is_named:
+                    yield f"{path} was left off at {time:.1f} s, and no error names it at {look.time:.1f} s"
+
+
+def without_due_errors(journal: Journal) -> Journal:
+    """Return the journal without the errors about mirrored relays that their rules have dropped.
+
+    On or off, such a relay stays as it is. :func:`edits_name_what_stays` asks for its error, which is no false alarm.
+    """
+    return replace(journal, looks=[_without_due_errors(journal, look) for look in journal.looks])
+
+
+def _without_due_errors(journal: Journal, look: Look) -> Look:
+    due = [text for text in look.errors.values() if _is_dropped(journal, _left_output(text), look.time)]
+    errors = {path: text for path, text in look.errors.items() if text not in due}
+    has_only_due_errors = bool(due) and not errors
+    findings = () if has_only_due_errors else look.findings
+    return look._replace(errors=errors, findings=findings)
+
+
+def _left_output(error: str) -> str:
+    """Return the path that an error with the code ``left`` names, and an empty text for other errors."""
+    return error.split()[1] if error.startswith("left: ") else ""
+
+
+def _is_dropped(journal: Journal, path: str, time: float) -> bool:
+    """Return True for a mirrored relay that its rule has dropped, and has not had back for long."""
+    if path not in journal.channels or not _is_mirrored_relay(journal.channels[path]):
+        return False
+    for versions in journal.versions.values():
+        outputs = [version.output for version in versions if version.time <= time]
+        settled = [version.output for version in versions if version.time <= time - REACTION_S]
+        if path in outputs:
+            return outputs[-1] != path or (path in settled and settled[-1] != path)
+    return False
+
+
+def _is_mirrored_relay(output: Channel) -> bool:
+    return output.role == "relay" and output.mirror is not None
+
+
+def _versions_for(journal: Journal, path: str) -> list[Version]:
+    return [version for versions in journal.versions.values() for version in versions if version.output == path]
+
+
 def _is_unmoved(door: Channel, wanted: list[_Wish], time: float) -> bool:
     earlier = [wish for wish in wanted if wish.time <= time]
     if not earlier:
@@ -151,6 +217,13 @@ def _extra_commands(journal: Journal, door: Channel, wanted: list[_Wish]) -> Ite
 
 
 def _expectations(journal: Journal) -> Iterator[tuple[Channel, list[Move], list[_Wish]]]:
+    for model in _models(journal):
+        for path, expected in model.expected.items():
+            yield journal.channels[path], expected, model.wanted[path]
+
+
+def _models(journal: Journal) -> Iterator[_Model]:
+    """Yield the model of each rule, after its last event."""
     for source, versions in journal.versions.items():
         model = _Model(journal, versions)
         events: list[tuple[str, Version | Move]] = [(source, version) for version in versions]
@@ -165,8 +238,7 @@ def _expectations(journal: Journal) -> Iterator[tuple[Channel, list[Move], list[
             elif event.time >= versions[0].time:
                 model.evaluate(event.time)
         model.advance(math.inf)
-        for path, expected in model.expected.items():
-            yield journal.channels[path], expected, model.wanted[path]
+        yield model
 
 
 def _changes(output: Channel) -> list[Move]:

@@ -18,6 +18,7 @@ from .causes import ECHO_S, Cause, causes_of, is_confirmed
 from .demands import Demands
 from .journal import OVERRULED, Journal, Told
 from .laws import POLL_S, REACTION_S, ROUNDING_S, _channels, _is_locked
+from .mechanism_laws import shut_position
 from .routes import Route
 from .wiring import Channel, Move
 
@@ -112,7 +113,8 @@ def _rests(channel: Channel, end: float) -> Iterator[_Rest]:
 
 def _is_near(channel: Channel, true: Any, shown: Any) -> bool:
     if channel.attributes.get("contacts"):
-        return bool(true) == bool(shown) or shown not in (0, 100)
+        shut = shut_position(channel)
+        return bool((true == shut) == (shown == shut)) or shown not in (0, 100)
     if channel.attributes.get("kind") == "brightness":  # it is reported one step off
         return true in (shown, shown - 1)
     return bool(true == shown)

@@ -30,6 +30,11 @@ def rule_entry(form: str, output: str) -> dict[str, Any]:
     return {"while": "input", "stale": "keep", **steps[form]}
 
 
+def shut_position(door: Channel) -> int:
+    """Return the value that a door has when it is on the floor, also in a reflected record."""
+    return 0 if door.mirror is None else 100
+
+
 def one_judge_of_hands(journal: Journal) -> Iterator[str]:
     """A rule that respects changes by hand keeps away after one, and does not take its own dimming for one."""
     for _, lamp, source in _rules(journal, "glows"):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from .journal import Fault, Journal, Look
-from .laws import REACTION_S, _channels, _is_allowed, _is_locked, _is_touched, _rules
+from .laws import REACTION_S, _channels, _clear_edges, _is_allowed, _is_locked, _is_touched, _rules
 from .wiring import Channel
 
 WRONG_S: Final = 60.0
@@ -68,6 +68,12 @@ def _held_back_at(journal: Journal, door: Channel, sensor: Channel) -> list[floa
     return [begin for begin, end in spans if any(sensor.between(begin, end))]
 
 
+def _awaits_first_run(output: Channel, source: Channel, time: float) -> bool:
+    """Return True for an output that began with its rule's active value, while that rule has yet to run and end."""
+    has_run = any(edge.time <= time for edge in _clear_edges(source))
+    return all(output.between(0, time)) and not has_run
+
+
 def _is_excused(fault: Fault, look: Look) -> bool:
     """A host that was off has not had its minute. ``kv up`` restarts and reports programs, and these hosts lack it."""
     return fault.kind in ("stopped", "killed") or (fault.kind in ("off", "asleep") and look.host in fault.places)
@@ -96,5 +102,11 @@ def _wrong_since(journal: Journal, look: Look, since: float) -> Iterator[tuple[s
         has_dropped = any(move.cause == "power" for move in output.moves[1:])  # that can look like a wall switch
         is_wrong = len(wanted) == 1 and wanted.isdisjoint(real)
         is_known = output.path in look.values  # a new card may not have got the house yet
-        if is_wrong and is_known and not is_overruled and not has_dropped:
+        if (
+            is_wrong
+            and is_known
+            and not _awaits_first_run(output, source, look.time)
+            and not is_overruled
+            and not has_dropped
+        ):
             yield output.path, f"{output.path} has not followed its rule for a minute"
