@@ -31,8 +31,8 @@ def test_a_total_falls_only_when_the_meter_has_started_again(web):
 
 def test_a_number_of_things_is_a_gauge(web):
     samples = [report(web, "home.windows", reading, "count") for reading in (20, 19, 0)]
-    assert samples == [("count", 20), ("count", 19), ("count", 0)]
-    assert "# TYPE kvnode_reading_count gauge" in scraped(web, {})
+    assert samples == [("count_items", 20), ("count_items", 19), ("count_items", 0)]
+    assert "# TYPE kvnode_reading_count_items gauge" in scraped(web, {})
 
 
 @pytest.mark.slow
@@ -69,6 +69,6 @@ def test_prometheus_adds_up_what_the_meters_have_counted(web, tmp_path):
         meters = 'kvnode_reading_energy_kwh_total{path=~"lab.*"}[1h]'
         assert by_story(f"resets({meters})") == {"lifetime": 0, "session": 1, "new_meter": 1, "dip": 0}
         gains = by_story(f"increase({meters})")
-        assert by_story('kvnode_reading_count{path=~"lab.*"}') == {"open_windows": 0}
+        assert by_story('kvnode_reading_count_items{path=~"lab.*"}') == {"open_windows": 0}
     for name, gain in gains.items():  # it extrapolates by up to one interval at each end
         assert 0.99 * STORIES[name].gain < gain < 3 * STORIES[name].gain
