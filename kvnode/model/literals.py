@@ -106,10 +106,14 @@ class Domain:
 
     @classmethod
     def for_writing(cls, point: Point) -> Self:
-        """The values that may be written to a point. The limits of a device are left to its agent."""
+        """The values that may be written to a point. The limits of a device are left to its agent.
+
+        A value without a device may be a script's measurement, so the range of its kind does not limit it.
+        """
         if point.source is not None:
             return cls(point.kind, point.unit, point.options, point.about.min, point.about.max, point.step)
-        return cls(point.kind, point.unit, point.options, point.min, point.max, point.step)
+        low, high = point.stated_limits
+        return cls(point.kind, point.unit, point.options, low, high, point.step)
 
     @property
     def type(self) -> str | None:

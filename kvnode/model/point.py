@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
@@ -32,6 +32,8 @@ class Point:
     max: float | None = None
     is_group: bool = False
     """True for a group that no bus has. Its value and its commands are those of its members."""
+    stated_limits: Limits = (None, None)
+    """Like `min` and `max`, but without the 0 to 100 of a share in percent, which a measurement may overshoot."""
 
     @property
     def kind_name(self) -> str | None:
@@ -92,11 +94,16 @@ def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types:
     limits = [*types, (about.min, about.max)]
     if source is not None:
         limits.append((source.min, source.max))
-    if kind is not None and (kind.min, kind.max) == _PERCENT and unit == "%":
-        limits.append(_PERCENT)
+    stated = _narrowest(limits)
+    is_share = kind is not None and (kind.min, kind.max) == _PERCENT and unit == "%"
+    low, high = _narrowest([stated, _PERCENT]) if is_share else stated
+    return Point(path, source, about, kind, unit, low, high, stated_limits=stated)
+
+
+def _narrowest(limits: Sequence[Limits]) -> Limits:
     low = max((low for low, _ in limits if low is not None), default=None)
     high = min((high for _, high in limits if high is not None), default=None)
-    return Point(path, source, about, kind, unit, low, high)
+    return low, high
 
 
 def _unit_of(kind: Kind | None, source: Source | None, about: About) -> str | None:
