@@ -14,8 +14,9 @@ from kvagents.rules.home_assistant.syntax import Unsupported, listed, mapping, r
 from kvagents.rules.home_assistant.triggers import TELEGRAM
 from kvhouse.importing.draft import STATE, Draft, DraftPart
 from kvnode.data.text.host_port import join_host
-from kvnode.model.device_classes import BINARY_KINDS, meaning_of
+from kvnode.model.device_classes import BINARY_KINDS, MEASUREMENT, meaning_of
 from kvnode.model.kinds import kinds
+from kvnode.model.sources import ALWAYS_CHANGING
 
 NO_GATEWAY: Final = "knx.invalid"
 KEYRING: Final = "house.knxkeys"
@@ -277,8 +278,17 @@ def _typed(settings: _Settings, name: str, command: str, state: str, dpt: str) -
 
 def _sensor(settings: _Settings) -> Iterator[DraftPart]:
     parts = _typed(settings, STATE, "", "state_address", type_number(settings.get("type")))
+    if settings.given.get("state_class") != MEASUREMENT:
+        parts = map(_without_age_limit, parts)
     settings.used.add("always_callback")
     return _with_telegrams(parts) if flag(settings.given, "always_callback") else parts
+
+
+def _without_age_limit(part: DraftPart) -> DraftPart:
+    """Keep a temperature or a humidity fresh, since it may be a target that is sent only when it changes."""
+    if part.own.get("kind") not in ALWAYS_CHANGING:
+        return part
+    return part._replace(binding=part.binding | {"stale_after": None})
 
 
 def _number(settings: _Settings) -> Iterator[DraftPart]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 
 from .kinds import COUNTER, kinds
+from .sources import ALWAYS_CHANGING
 from .units import Convert, conversion
 
 BINARY_KINDS: Final = {
@@ -14,6 +15,8 @@ BINARY_KINDS: Final = {
     "heat": "problem", "problem": "problem", "safety": "problem", "tamper": "problem",
 }  # fmt: skip
 """The kinds of binary sensors. Their ``battery`` is true when the battery is low."""
+MEASUREMENT: Final = "measurement"
+"""The state class of a sensor that measures something at present."""
 HALF_OPEN: Final = 50
 """The position of a cover that reports none, while it moves or after it has stopped on its way. It is not closed."""
 _MORE_KINDS: Final[dict[str, tuple[str, ...]]] = {"moisture": ("percent",), "volume": ("volume",)}
@@ -37,6 +40,8 @@ class Meaning(NamedTuple):
     unit: str | None = None
     to_tree: Convert = _same
     to_device: Convert = _same
+    may_be_target: bool = False
+    """True for a temperature or a humidity that is not announced as a measurement, so its silence means nothing."""
 
 
 def meaning_of(device_class: str, unit: str, *, is_setting: bool = False, state_class: str = "") -> Meaning:
@@ -49,8 +54,10 @@ def meaning_of(device_class: str, unit: str, *, is_setting: bool = False, state_
         kind = kinds()[name]
         to_tree, to_device = conversion(unit, kind.unit), conversion(kind.unit, unit)
         if not unit or unit == kind.unit or to_tree is not None:
-            is_level = kind.record == COUNTER and (is_setting or state_class == "measurement")
-            meaning = Meaning(None, kind.unit) if is_level else Meaning(name)
+            is_level = kind.record == COUNTER and (is_setting or state_class == MEASUREMENT)
+            is_measured = state_class == MEASUREMENT and not is_setting
+            may_be_target = name in ALWAYS_CHANGING and not is_measured
+            meaning = Meaning(None, kind.unit) if is_level else Meaning(name, may_be_target=may_be_target)
             return meaning._replace(to_tree=to_tree or _same, to_device=to_device or _same)
     return Meaning(None, unit or None)
 

@@ -32,7 +32,7 @@ from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
 from .point import Limits, describe
 from .point import Point as Point
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
-from .sources import STATUS, Computed, Source, Withdrawn, agent_path, number_in, state_of
+from .sources import SILENT_S, STATUS, Computed, Source, Withdrawn, agent_path, number_in, state_of
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -219,20 +219,25 @@ class Points:
         """Return the declaration that the quality of a value depends on: that of its point, or of its rule."""
         return self.sources.get(path) or self.computed.get(path)
 
+    def corrected_origin(self, path: Path) -> Source | None:
+        """Like :meth:`origin`, with the age limit that applies after the owner's corrections."""
+        source = self.origin(path)
+        return None if source is None else source.corrected_by(self.abouts.get(path, _NO_ABOUT))
+
     def is_rated(self, path: Path) -> bool:
         """Return True if the quality of a value depends on an agent, and not only on its lease."""
         return self.is_declared(path) or path in self.computed
 
     def judge(self, path: Path, written: Version | None, now: datetime) -> Verdict:
         """Rate the value at `path`. `written` is None if there is none."""
-        source = self.origin(path)
+        source = self.corrected_origin(path)
         if source is None:
             return judge(self._withdrawn.get(path), written, None, now)
         return judge(source, written, self.status(source.agent), now)
 
     def next_change(self, path: Path, written: Version | None, now: datetime) -> datetime:
         """Return the time after which :meth:`judge` may rate the value differently, although no entry has changed."""
-        source = self.origin(path)
+        source = self.corrected_origin(path)
         return next_change(source, written, None if source is None else self.statuses.get(source.agent), now)
 
     def result(self, path: Path, command: Command, now: datetime) -> Result | None:
@@ -269,6 +274,8 @@ class Points:
         """
         yield SOURCES / path, False
         if (source := self.origin(path)) is not None:
+            if source.stale_after_s == SILENT_S:
+                yield ABOUT / path, False
             agent = agent_path(source.agent)
             yield STATUS / agent, False
             if (status := self.statuses.get(source.agent)) is not None and status.down is None:

@@ -136,6 +136,8 @@ def test_entities_are_values_and_automations_use_them(tmp_path: Path) -> None:
     ("entity", "value"),
     [
         ("type: pressure_2byte", {"kind": "air_pressure"}),
+        ("type: temperature, state_class: measurement", {"kind": "temperature"}),
+        ("type: temperature", {"kind": "temperature", "stale_after": None}),
         ("type: power_2byte, device_class: power", {"kind": "power", "unit": "kW", "dpt": "9.024"}),
         ("type: percent, device_class: battery, sync_state: every 5", {"kind": "battery", "read": 300}),
         ("type: pulse, sync_state: false", {"unit": "counter pulses", "dpt": "5.010", "read": False}),

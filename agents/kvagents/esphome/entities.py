@@ -52,7 +52,10 @@ class Listed(NamedTuple):
             "mdi:restart"
         ):  # the stock switches that reboot the board
             found["pulse"] = True
-        flows = {"src": part.write is not None, "action": part.read is None, "options": list(part.options)}
+        flows: dict[str, Any] = {"src": part.write is not None, "action": part.read is None}
+        flows["options"] = list(part.options)
+        if part.may_be_target:
+            flows["stale_after"] = None
         return {key: value for key, value in found.items() if value not in (None, "")} | flows
 
 

@@ -16,7 +16,7 @@ from aioesphomeapi import ClimateFeature, LightColorCapability
 
 from kvagents.framework.planning.profiles import MAIN
 from kvagents.framework.toolbox.checks import CHANNELS, one_of, rgb_of, truth, within
-from kvnode.model.device_classes import BINARY_KINDS, HALF_OPEN, Meaning, meaning_of
+from kvnode.model.device_classes import BINARY_KINDS, HALF_OPEN, MEASUREMENT, Meaning, meaning_of
 
 UNCHANGED: Final = object()
 """The reading of a part that has nothing to report, such as a lock that is still turning."""
@@ -41,6 +41,7 @@ class EntityPart(NamedTuple):
     min: float | None = None
     max: float | None = None
     options: tuple[str, ...] = ()
+    may_be_target: bool = False
 
 
 def _number(value: float) -> float | None:
@@ -51,9 +52,10 @@ def _number(value: float) -> float | None:
 
 
 def _measured(name: str, field: str, meaning: Meaning) -> EntityPart:
-    return EntityPart(
-        name, meaning.kind, lambda state: meaning.to_tree(_number(getattr(state, field))), unit=meaning.unit
-    )
+    def read(state: Any) -> Any:
+        return meaning.to_tree(_number(getattr(state, field)))
+
+    return EntityPart(name, meaning.kind, read, unit=meaning.unit, may_be_target=meaning.may_be_target)
 
 
 def _setting(name: str, field: str, meaning: Meaning, low: float, high: float) -> EntityPart:
@@ -162,7 +164,7 @@ def _climate(info: api.ClimateInfo) -> Iterator[EntityPart]:
         yield _setting("setpoint_low", "target_temperature_low", *setting)
         yield _setting("setpoint_high", "target_temperature_high", *setting)
     if features & ClimateFeature.SUPPORTS_CURRENT_TEMPERATURE:
-        yield _measured("temperature", "current_temperature", meaning_of("temperature", unit))
+        yield _measured("temperature", "current_temperature", meaning_of("temperature", unit, state_class=MEASUREMENT))
     if features & ClimateFeature.SUPPORTS_CURRENT_HUMIDITY:
         yield _measured("humidity", "current_humidity", Meaning("humidity"))
     if features & ClimateFeature.SUPPORTS_TARGET_HUMIDITY:

@@ -102,6 +102,8 @@ def read_values(
         except KindError as error:
             hidden.append(Hidden(path, str(error)))
             continue
+        if source is not None:
+            source = source.corrected_by(about)
         values[path] = Value(path, found, about, source, _command(path, found, source), tuple(limits(path)))
     return values, hidden
 

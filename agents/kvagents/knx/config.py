@@ -29,7 +29,6 @@ from kvagents.framework import (
     read_input,
     read_output,
     read_path,
-    usual_silence_s,
 )
 from kvagents.knx.datapoints import Datapoint, address_number, address_pattern, kind_of, type_number
 from kvnode.core.path import Path
@@ -350,8 +349,8 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
         is_key = is_action and state == address and (output is None or main_type in SCENE_TYPES)
         is_event = is_key or name == "button" or own.get("each_telegram", False)
         input = replace(input, filter=filter, kind=name, is_event=is_event, details=details)
-        if "stale_after" not in attributes:  # the kind may follow from the type
-            input = replace(input, stale_after_s=None if is_event else usual_silence_s(name, input.set, details))
+        if is_event and "stale_after" not in attributes:
+            input = replace(input, stale_after_s=None)
     elif output is not None and output.state is not None:
         details = _as_part(output.details, output.state, path, device)
         output = replace(output, kind=meaning if output.unit is None else output.kind, details=details)

@@ -12,15 +12,18 @@ from kvagents.knx.config import DEVICES, STATE
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, path_of
 from kvagents.knx.ets_purpose import trade_of
+from kvagents.knx.ets_setpoints import sensor_kinds
 from kvagents.knx.ets_shift import is_room_setpoint
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT
+from kvnode.model.sources import ALWAYS_CHANGING
 
 
-def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path, dict[str, Any]]:
+def entries(groups: list[Group], root: Path, src: Path | None) -> dict[Path, dict[str, Any]]:
     """Return the entries to write below the agent's entry `root`. Groups without a type cannot be decoded."""
     found: dict[Path, dict[str, Any]] = {}
     secured: defaultdict[Path, list[bool]] = defaultdict(list)
+    sensors = sensor_kinds(groups)
     for group in groups:
         if group.dpt is None:
             continue
@@ -51,6 +54,8 @@ def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path,
         is_revealed = group.setpoint_words is not None and group.is_set
         if group.device is None and (is_revealed or is_room_setpoint(group)):
             entry["kind"] = "setpoint"
+        elif group.device is None and group.address in sensors:
+            entry["kind"] = sensors[group.address]  # so that a dead sensor goes stale
         if group.is_set or group.device is None:
             secured[root / path].append(group.is_secured)
     for path, flags in secured.items():
@@ -143,6 +148,8 @@ def changes(
 
 def _updated(old: Mapping[str, Any], new: Mapping[str, Any], *, knows_links: bool) -> dict[str, Any]:
     """Merge two maps. A list of addresses stays if the file names only its first, and cannot know the others."""
+    if new.get("kind") in ALWAYS_CHANGING and old.keys() & {"kind", "unit"}:
+        new = {key: given for key, given in new.items() if key != "kind"}  # the user may know better
     updated = {**old, **new}
     for key, given in new.items():
         is_status = key == "state_address" or key.endswith(STATE)

@@ -102,6 +102,20 @@ def _may_measure(text: str) -> bool:
     return "temp" in text.lower() or is_sensor(text) or not purposes(text).isdisjoint(("actual", "temperature"))
 
 
+def sensor_kinds(groups: list[Group]) -> dict[int, str]:
+    """Return the kinds of the addresses that are known to measure a temperature or a humidity."""
+    doubtful = {group.address for group in possible_setpoints(groups)}
+    kinds = {}
+    for group in groups:
+        if group.is_set or group.address in doubtful:
+            continue
+        if group.dpt == "9.001" and group.part == "temperature":
+            kinds[group.address] = "temperature"
+        elif group.dpt == "9.007" and "setpoint" not in purposes(group.names[-1]):
+            kinds[group.address] = "humidity"
+    return kinds
+
+
 def possible_setpoints(groups: list[Group]) -> list[Group]:
     """Return the temperatures that take no commands, although nothing shows them to be measured."""
     with_setpoint = {group.device for group in groups if group.device and group.part == "setpoint"}

@@ -285,6 +285,9 @@ def _flows(config: Config, path: Path, part: AnnouncedPart, announced: Details) 
     if output is not None and part.write is None:
         raise AttributeProblem("src", "this part takes no commands; remove src")
     details = replace(announced, category=input.details.category or announced.category)
+    is_measured = part.write is None and not part.may_be_target and details.category is None
+    if not is_measured and config.attribute(path, "stale_after") is None:
+        input = replace(input, stale_after_s=None)
     converter = input.converter
     if part.options and not converter.pairs:
         converter = replace(converter, pairs=tuple((option, option) for option in part.options))

@@ -47,6 +47,15 @@ def points(entries, *infos, **device):
     return {str(path): source for sources in found.points.values() for path, source in sources.items()}
 
 
+def test_only_a_measured_temperature_has_an_age_limit():
+    degrees = {"device_class": "temperature", "unit_of_measurement": "°C"}
+    water = api.SensorInfo(name="Water", state_class=api.SensorStateClass.MEASUREMENT, **degrees)
+    room = api.ClimateInfo(name="Room", supports_current_temperature=True)
+    found = points({"porch": PORCH}, water, room, api.SensorInfo(name="Target", **degrees))
+    limits = [found[f"home.porch.{name}"].stale_after_s for name in ("water", "room.temperature", "target")]
+    assert limits == [25 * 3600, 25 * 3600, None]
+
+
 def light(*modes):
     return parts(api.LightInfo(supported_color_modes=list(modes), min_mireds=200, max_mireds=400))
 

@@ -53,6 +53,18 @@ def plug(name: str, title: str, **attributes: Any) -> Entity:
     return Entity(name, EntityState("1", {"friendly_name": title, **attributes}), {"id": title}, PLUG, KITCHEN)
 
 
+def test_a_temperature_that_is_not_a_measurement_has_no_age_limit():
+    degrees = {"device_class": "temperature", "unit_of_measurement": "°C"}
+    target = plug("sensor.target", "Target", **degrees)
+    water = plug("sensor.water", "Water", state_class="measurement", **degrees)
+    entries = adopted(target, water).entries
+    assert entries[ROOT / ("sensor", "target")]["stale_after"] is None
+    assert "stale_after" not in entries[ROOT / ("sensor", "water")]
+
+    earlier = {path: {key: entry[key] for key in entry if key != "stale_after"} for path, entry in entries.items()}
+    assert adopted(target, water, old=earlier).entries[ROOT / ("sensor", "target")]["stale_after"] is None
+
+
 def test_paths_follow_rooms_and_devices_and_units_are_those_of_the_kind():
     power = plug("sensor.p", "Kitchen plug Power", device_class="power", unit_of_measurement="kW")
     found = adopted(plug("switch.s", "Kitchen plug"), power, plug("sensor.twin", "Kitchen Plug power"))
@@ -229,7 +241,7 @@ async def test_a_restart_does_not_renew_the_last_state_of_a_thermometer(node: No
     writes = []
     for watts in (1, 2):
         api = FakeApi()
-        api.add("sensor.attic", "20", device_class="temperature", unit_of_measurement="°C")
+        api.add("sensor.attic", "20", device_class="temperature", unit_of_measurement="°C", state_class="measurement")
         api.add("sensor.mains", "0", device_class="power", unit_of_measurement="W")
         async with following(api, node, "frozen", tmp_path, TOKEN) as kv:
             await until(kv, P("frozen.mains"), lambda value: value == 0)

@@ -35,7 +35,6 @@ def test_a_type_gives_the_kind_and_a_kind_the_type() -> None:
     assert points["a"].input is not None
     assert points["a"].input.kind == "temperature"
     assert str(points["a"].input.dest) == "home.a"
-    assert points["a"].input.stale_after_s == 25 * 3600
     assert points["b"].datapoint.number == "9.007"
     assert "give a dpt" in problems[0]
 

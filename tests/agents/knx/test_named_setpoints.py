@@ -3,6 +3,7 @@
 import pytest
 
 from kvagents.knx.ets import read_file
+from kvagents.knx.ets_entries import changes, entries
 from kvagents.knx.ets_group import Group, Linked
 from kvagents.knx.ets_house import with_states
 from kvagents.knx.ets_setpoints import possible_setpoints
@@ -41,6 +42,16 @@ def test_objects_decide_unless_they_leave_a_doubt(objects, verdict):
     listens = any(each.listens for each in objects) if objects else None
     groups = with_states([Group(1, ("Température salon",), "9.001", listens, objects=tuple(objects))])
     assert (groups[0].is_set, bool(possible_setpoints(groups))) == (verdict == "set", verdict == "listed")
+    (entry,) = entries(groups, Path(("knx",)), None).values()
+    assert entry.get("kind") == {"set": "setpoint", "listed": None, "measured": "temperature"}[verdict]
+
+
+def test_a_new_import_gives_a_sensor_its_kind_unless_it_has_one():
+    path = Path(("knx", "water"))
+    bare = {"address": "0/0/1", "dpt": "9.001"}
+    wanted = {path: bare | {"kind": "temperature"}}
+    assert changes(wanted, {path: bare}) == wanted
+    assert changes(wanted, {path: bare | {"kind": "setpoint"}}) == {}
 
 
 def test_a_pattern_may_match_the_objects_of_an_unnamed_address():

@@ -254,6 +254,20 @@ def test_tasmota_sensors(renderer: Renderer) -> None:
     assert found == {"home.t.energy_power_1": 0, "home.t.tx23_speed_act": pytest.approx(10)}
 
 
+def test_the_thermometers_of_tasmota_and_shelly_have_an_age_limit(renderer: Renderer) -> None:
+    house = tasmota(renderer, {"SHT3X": {"Temperature": 20, "Humidity": 50}})
+    assert [point.input.stale_after_s for point in house.points.values() if point.input.kind != "signal"] == [
+        90_000
+    ] * 2
+
+    interviews = Interviews()
+    status = {"temperature:0": {"id": 0, "tC": 20}, "humidity:0": {"id": 0, "rh": 50}}
+    questions = interviews.hear("s/online", "true")
+    *_, (description,) = (interviews.hear("s/kvnode/rpc", shelly_answer(one.payload, status)) for one in questions)
+    house = House({description.topic: description.payload}, renderer)
+    assert [point.input.stale_after_s for point in house.points.values()] == [90_000] * 2
+
+
 @pytest.mark.parametrize("sleeps", [0, 1])
 def test_tasmota_in_deep_sleep_is_not_lost(sleeps: int) -> None:
     config = {"mac": "020000000001", "t": "t", "ft": "%prefix%/%topic%/", "tp": ["c", "s", "t"], "dslp": sleeps}
@@ -270,9 +284,9 @@ SHELLY = {
 }
 
 
-def shelly_answer(call: str) -> str:
+def shelly_answer(call: str, status: dict[str, Any] = SHELLY) -> str:
     asked = json.loads(call)
-    results = {"GetStatus": SHELLY, "GetConfig": {"sys": {"device": {"name": "Shed"}}}, "GetDeviceInfo": {"id": "s-1"}}
+    results = {"GetStatus": status, "GetConfig": {"sys": {"device": {"name": "Shed"}}}, "GetDeviceInfo": {"id": "s-1"}}
     return json.dumps({"id": asked["id"], "src": "s-1", "result": results[asked["method"].removeprefix("Shelly.")]})
 
 

@@ -70,7 +70,8 @@ class ValueState:
         state = state_of(self.status, now)
         written = None if self.reading is None else self.reading.time
         status = self.points.status(self.source.agent) or AgentStatus.from_value(self.status)
-        verdict = judge(self.source, self.reading, status, now)
+        source = self.source.corrected_by(self.points.point(self.path).about)
+        verdict = judge(source, self.reading, status, now)
         cells = (str(self.path), _ago(written, now), str(verdict.quality), self.source.agent, state, verdict.reason)
         row = {"path": str(self.path), "written": written, "stale": not verdict.is_fresh}
         row |= {"fresh": str(verdict.quality), "reason": verdict.reason, "agent": self.source.agent}

@@ -23,7 +23,7 @@ import anyio
 from kvagents.framework.tree.command_paths import CommandPaths
 from kvagents.framework.tree.down_list import shortened
 from kvagents.framework.tree.pace import News
-from kvagents.framework.tree.reads import node_record, values_below
+from kvagents.framework.tree.reads import node_record, value_at, values_below
 from kvagents.framework.tree.report import CONFIGURATION, SILENCE, STATUS_EVERY_S, Report
 from kvagents.framework.tree.silence import overdue_by_device
 from kvagents.framework.tree.source_writes import load_sources, source_writes
@@ -34,10 +34,11 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import acknowledgement_of
-from kvnode.data.subtrees import SOURCES
+from kvnode.data.subtrees import ABOUT, SOURCES
+from kvnode.model.about import About
 from kvnode.model.hosts import CLAIMS, run_of
 from kvnode.model.quality import CARRIED_OVER, AgentStatus, Verdict, covering, down_value
-from kvnode.model.sources import MATCHES, STATUS, Computed, Quality, state_of
+from kvnode.model.sources import MATCHES, SILENT_S, STATUS, Computed, Quality, state_of
 
 log = logging.getLogger(__name__)
 
@@ -133,7 +134,7 @@ class Reporter(Report):
         while True:
             if loop_time() >= check_at:
                 self.close_leftovers()
-                self._report_silence()
+                await self._report_silence()
                 for path, outage in list(self._outages.duplicates.items()):  # their owner may be gone
                     self.offline(path, *outage)
                 with suppress(KvError):
@@ -179,8 +180,9 @@ class Reporter(Report):
             self.book.compare(await values_below(self._kv, self.book.top))
         self._pace.note(News.URGENT)
 
-    def _report_silence(self) -> None:
+    async def _report_silence(self) -> None:
         """Open an error for each device, or lone point, whose readings are overdue for no known reason."""
+        await self._excuse_targets()
         sources = self.points.sources
         for point in list(self._heard_at):
             if point not in sources or sources[point].stale_after_s is None:
@@ -191,6 +193,17 @@ class Reporter(Report):
             if reported.isdisjoint(places):
                 limit_s = sources[points[0]].stale_after_s
                 self.failed(places[0], "silent", f"no reading of {points[0]} for more than {limit_s:g} s")
+
+    async def _excuse_targets(self) -> None:
+        """Count an overdue point as heard if it was declared as a sensor, but its owner has corrected that."""
+        for point, heard_at in list(self._heard_at.items()):
+            source = self.points.sources.get(point)
+            if source is None or source.stale_after_s != SILENT_S or loop_time() - heard_at <= SILENT_S:
+                continue
+            with suppress(KvError):
+                about = About.from_value(await value_at(self._kv, ABOUT / point))
+                if source.corrected_by(about).stale_after_s is None:
+                    self.heard(point, source.config)
 
     async def farewell(self, kv: Client) -> None:
         """Mark the agent as stopped and flush pending reports. Raises KvError."""

@@ -26,7 +26,7 @@ from kvagents.hass.adopted.parts import (
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
 from kvnode.data.subtrees import ABOUT
-from kvnode.model.device_classes import BINARY_KINDS, meaning_of
+from kvnode.model.device_classes import BINARY_KINDS, Meaning, meaning_of
 from kvnode.model.device_model.functions import FUNCTIONS
 from kvnode.model.kinds import kind
 
@@ -168,6 +168,7 @@ class Adoption:
     def _keep(self, entity: Entity, entry: Path) -> None:
         """Renew an entity's identity, and add the parts that it has gained."""
         old = {key: value for key, value in self._old[entry].items() if key not in _RENEWED}
+        old = _age_limit(entity) | old
         self.entries[entry] = old | _identity(entity)
         main = self._old.get(entry / STATE, old)
         if "dest" not in main:
@@ -211,6 +212,8 @@ class Adoption:
             point["attribute"] = part.attribute
         if part.call is not None:
             point["src"] = True
+        if name == STATE:
+            point |= _age_limit(entity)
         if name == FADE or (part.read is None and not part.is_action):
             point["category"] = "setting"  # it takes a map or has no effect, so it has no place on the board
         return point
@@ -341,13 +344,26 @@ def _has(entity: Entity, name: str, part: AdoptedPart) -> bool:
 
 def _kind_of(entity: Entity) -> str | None:
     """Find the kind for a device class, provided that the units agree."""
-    attributes, unit = entity.state.attributes, entity.state.unit
-    device_class, state_class = str(attributes.get("device_class")), str(attributes.get("state_class"))
+    device_class = str(entity.state.attributes.get("device_class"))
     if entity.domain == "binary_sensor":
         return BINARY_KINDS.get(device_class, "switch")
     if device_class == "timestamp":
         return "time"
     if entity.domain == "sensor" and not is_numeric(entity.state):
         return "text"
-    meaning = meaning_of(device_class, unit or "", is_setting=entity.domain != "sensor", state_class=state_class)
-    return meaning.kind or ("percent" if unit == "%" else None)
+    return _number_meaning(entity).kind or ("percent" if entity.state.unit == "%" else None)
+
+
+def _number_meaning(entity: Entity) -> Meaning:
+    attributes = entity.state.attributes
+    return meaning_of(
+        str(attributes.get("device_class")),
+        entity.state.unit or "",
+        is_setting=entity.domain != "sensor",
+        state_class=str(attributes.get("state_class")),
+    )
+
+
+def _age_limit(entity: Entity) -> dict[str, None]:
+    """Return the attribute that keeps a sensor fresh if it may show a target. A number takes commands, and has none."""
+    return {"stale_after": None} if entity.domain == "sensor" and _number_meaning(entity).may_be_target else {}

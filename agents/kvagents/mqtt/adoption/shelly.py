@@ -13,6 +13,8 @@ from kvagents.framework.toolbox.adoption import expiry_of_sleeper
 from kvagents.mqtt.discovery import Entity, entity_of, map_in
 from kvagents.mqtt.platforms import NotUnderstood
 from kvagents.mqtt.platforms.parts import as_map, compact
+from kvnode.model.device_classes import MEASUREMENT
+from kvnode.model.sources import ALWAYS_CHANGING
 
 PREFIX: Final = "kvnode-discovery/shelly"
 PATTERNS: Final = tuple(
@@ -296,6 +298,8 @@ class _Component:
             if field in _MEASURED:
                 device_class, unit = _MEASURED[field]
                 settings = {**self._value(field), "device_class": device_class, "unit_of_measurement": unit}
+                if device_class in ALWAYS_CHANGING:
+                    settings["state_class"] = MEASUREMENT
                 if field == "aenergy.total" and "ret_aenergy.total" in self._fields:
                     settings["value_template"] = self._consumed()
                 category = {"entity_category": "diagnostic"} if field in _DIAGNOSTIC else {}

@@ -9,6 +9,8 @@ from kvagents.framework.toolbox.adoption import expiry_of_sleeper
 from kvagents.mqtt.discovery import Entity, entity_of, map_in
 from kvagents.mqtt.platforms import NotUnderstood
 from kvagents.mqtt.platforms.parts import as_map
+from kvnode.model.device_classes import MEASUREMENT
+from kvnode.model.sources import ALWAYS_CHANGING
 
 PREFIX: Final = "tasmota/discovery"
 _RELAY, _LIGHT, _SHUTTER = 1, 2, 3
@@ -229,6 +231,8 @@ class _Device:
                 yield "_".join(words), "binary_sensor", {**settings, "payload_off": states[0], "payload_on": states[1]}
             else:
                 device_class, unit = known.get(last) or known.get(str(names[:2][-1]), ("", ""))
+                if device_class in ALWAYS_CHANGING:
+                    settings["state_class"] = MEASUREMENT
                 yield "_".join(words), "sensor", {**settings, "device_class": device_class, "unit_of_measurement": unit}
         signal = {"state_topic": self._states(), "value_template": _field("Wifi", "Signal")}
         yield (

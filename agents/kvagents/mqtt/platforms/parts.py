@@ -73,6 +73,8 @@ class AnnouncedPart:
     """Sets this part together with others. It takes their values by name."""
     notes: tuple[TopicReader, ...] = ()
     """Readers that only fill the memory, for commands that depend on another part."""
+    may_be_target: bool = False
+    """True if its kind is that of a sensor, but the device does not say that it measures it."""
 
 
 @dataclass(frozen=True, slots=True)

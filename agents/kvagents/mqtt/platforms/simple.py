@@ -49,7 +49,7 @@ def sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
         yield AnnouncedPart(STATE, settings.readers(*_VALUE, _text), kind="text")
     elif meaning.kind or unit or settings.has("state_class"):
         readers = settings.readers(*_VALUE, numbers(meaning.to_tree))
-        yield AnnouncedPart(STATE, readers, kind=meaning.kind, unit=meaning.unit)
+        yield AnnouncedPart(STATE, readers, kind=meaning.kind, unit=meaning.unit, may_be_target=meaning.may_be_target)
     else:
         yield AnnouncedPart(STATE, settings.readers(*_VALUE, _number_or_text))
 

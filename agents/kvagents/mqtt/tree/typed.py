@@ -240,7 +240,7 @@ class TypedValues:
         if path in self._qualities and (change.deleted or change.expired or self._qualities[path] is not Quality.FRESH):
             self._due.add(path)
         self._touch(path)
-        source = self._points.sources.get(path)
+        source = self._points.corrected_origin(path)
         if source is not None and source.stale_after_s is not None and not change.deleted:
             age = max((self.wall() - change.time).total_seconds(), 0.0)
             expires = now + source.stale_after_s - age
