@@ -6,6 +6,7 @@ import pytest
 
 from kvhouse.testing import edit_laws, play
 from kvhouse.testing.generate_edits import generate
+from kvhouse.testing.mirrors import Side, mirror
 from kvhouse.testing.search import breaches
 from tests.houses.test_planted_bugs import Bug, plant, returns
 
@@ -29,9 +30,14 @@ BUGS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [2, 22, *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(100, 160))])
+@pytest.mark.parametrize("seed", [2, *(pytest.param(seed, marks=pytest.mark.proof) for seed in (22, *range(100, 160)))])
 def test_the_laws_hold(seed: int) -> None:
     assert play(generate(seed), seed=seed).versions
+
+
+@pytest.mark.slow
+def test_the_laws_hold_where_an_edit_drops_a_relay_that_was_kept_off() -> None:
+    assert play(mirror(generate(3), Side.BOTH), seed=3).versions
 
 
 def test_each_law_has_a_bug() -> None:

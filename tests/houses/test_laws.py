@@ -10,13 +10,19 @@ from kvhouse.testing import play
 from kvhouse.testing.__main__ import main
 from kvhouse.testing.generate import generate
 from kvhouse.testing.laws import LAWS
+from kvhouse.testing.mirrors import Side, mirror
 from kvhouse.testing.scenario import MORE_LAWS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [466, 559, 1810])
+@pytest.mark.parametrize("seed", [466, 1810])
 def test_the_laws_hold(seed: int) -> None:
     assert play(generate(seed), seed=seed).looks
+
+
+@pytest.mark.slow
+def test_the_laws_hold_in_a_mirror_image() -> None:
+    assert play(mirror(generate(559), Side.BOTH), seed=559).looks
 
 
 @pytest.mark.slow

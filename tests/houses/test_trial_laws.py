@@ -6,6 +6,7 @@ import pytest
 
 from kvhouse.testing import play, trial_laws
 from kvhouse.testing.generate_trials import generate
+from kvhouse.testing.mirrors import Side, mirror
 from kvhouse.testing.search import breaches
 from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
 
@@ -22,9 +23,14 @@ BUGS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [2, 17, 54])
+@pytest.mark.parametrize("seed", [2, 17])
 def test_the_laws_hold(seed: int) -> None:
     assert play(generate(seed), seed=seed).trials
+
+
+@pytest.mark.slow
+def test_the_laws_hold_in_a_mirror_image() -> None:
+    assert play(mirror(generate(54), Side.BOTH), seed=54).trials
 
 
 def test_each_law_has_a_bug() -> None:
