@@ -21,6 +21,7 @@ class Plugs:
         self.names: dict[str, str] = {}
         self.switched: set[str] = set()
         self.commands: list[bytes] = []
+        self.states: dict[str, bytes] = {}
         client.on_message = self._obey
         client.on_connect = lambda *_: client.subscribe("zigbee2mqtt/+/set")  # after a restart of the broker
         client.subscribe("zigbee2mqtt/+/set")
@@ -52,6 +53,7 @@ class Plugs:
         for address, name in self.names.items():
             if message.topic == f"zigbee2mqtt/{name}/set":
                 client.publish(f"zigbee2mqtt/{name}", message.payload, retain=True)
+                self.states[address] = message.payload
                 self.commands.append(message.payload)
                 self.switched.add(address)
 

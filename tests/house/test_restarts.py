@@ -44,7 +44,7 @@ class EditedHouse:
     def heating(self) -> Iterator[Plugs]:
         """Run the house, with the heater on and the pump off."""
         self.save()
-        with self.house.up(), plugs_at(self.house) as plugs:
+        with self.house.up("--host", self.house.host), plugs_at(self.house) as plugs:
             for name in ("heater", "pump"):
                 plugs.announce(name, name)
                 self.house.until(f"home.{name}", False)
@@ -57,7 +57,7 @@ class EditedHouse:
     def starts(self) -> dict[str, float]:
         """Return when each program has started."""
         socket = self.house.address.removeprefix("unix:")
-        states = processes.load(socket, processes.SUPERVISED) | processes.load(socket, processes.GUESTS)
+        states = processes.load(socket, processes.GUESTS) | processes.load(socket, processes.SUPERVISED)
         return {name: state.started for name, state in states.items() if name != "watcher"}
 
     def apply(self) -> dict[str, Any]:
@@ -109,3 +109,29 @@ def test_edits_restart_what_the_plan_names_and_no_device_notices(real_house: Rea
         real_house.kv("set", "home.pump", "false")
         assert b"true" not in plugs.commands
         assert plugs.switched == {"pump"}
+
+
+def test_an_agent_that_an_edit_moves_leaves_its_devices_as_they_were(real_house: RealHouse) -> None:
+    attic = EditedHouse(RealHouse(real_house.root / "a", "attic"))
+    cellar = EditedHouse(RealHouse(real_house.root / "b", "cellar"))
+    cellar.host["node"]["peer"] = attic.host["node"]["listen"]
+    attic.host["mqtt"] = {}
+    attic.files["hosts"]["cellar"] = cellar.host
+    cellar.files = attic.files
+    cellar.save()
+    invitation = real_house.root / "invitation"
+    with attic.heating() as plugs:
+        attic.house.kv("cluster", "invite", "cellar", "--file", invitation)
+        with cellar.house.up("--host", "cellar", "--invitation", invitation):
+            cellar.host["mqtt"] = attic.host.pop("mqtt")
+            cellar.host["node"]["log-level"] = "warning"
+            cellar.host["web"]["listen"] = f"127.0.0.1:{free_port()}"
+            attic.save()
+            before = cellar.starts()
+            assert json.loads(attic.house.kv("apply", ".", "--yes", "--format", "json"))["restarts"] == [
+                {"program": "mqtt/house", "host": "attic", "moves": True, "devices": [HEATER, PUMP]},
+                {"program": "web", "host": "cellar", "moves": False, "devices": []},
+            ]
+            assert [name for name, started in before.items() if cellar.starts()[name] != started] == ["web"]
+            wait_for(lambda: len(plugs.commands) >= 4, "the fail-safe values, and the former ones")
+            assert plugs.states == {"heater": b"true", "pump": b"false"}
