@@ -144,3 +144,58 @@ def test_a_rule_goes_on_from_its_own_writes() -> None:
 def test_a_late_event_is_not_mixed_with_the_present() -> None:
     rules = ["when: bell, if: armed, do: {siren: true}"]
     play(story(rules, "restart", "send home.bell 1\nrun 2 s\n" + ARM) + SILENT)
+
+
+# -- bouncing contacts -----------------------------------------------------------------------------------------------
+
+FLOAT = """
+    hosts pi
+    device bus mqtt on pi
+    contact home.float on bus
+    relay home.pump on bus
+    relay home.main on bus
+    action home.pulse on bus
+    entry home.tips 0
+    {rules}
+    agent rules house on pi
+    run 10 s
+    turn home.float false
+    set home.main true
+    run 30 s
+    latency 5 ms
+    bounce home.float {count} times every {every} ms
+    run 10 s
+"""
+
+
+def bouncing(rules: list[str], count: int, every_ms: int) -> str:
+    entries = "\n".join(f"entry agent.rules.house.r{n} {{in: home, {rule}}}" for n, rule in enumerate(rules))
+    return FLOAT.format(rules=entries, count=count, every=every_ms)
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "while: float, do: {pump: true}, else: {pump: false}",
+        "while: float, do: {pump: true, main: false}, else: {pump: false}",
+        "when: float, do: {pump: {expr: value}}",
+        "while: float, level: safety, do: {pump: true}, else: {pump: false}",
+    ],
+)
+def test_a_bouncing_float_gives_its_pump_few_commands_and_the_newest_value(rule: str) -> None:
+    journal = play(bouncing([rule], 101, 30) + "expect real home.pump = true")
+    per_second = 8 if "safety" in rule else 4  # a hold and its end count as one
+    assert 2 < len(journal.channels["home.pump"].moves) <= per_second * 3 + 4
+
+
+@pytest.mark.parametrize(
+    ("rules", "outcome"),
+    [
+        (["when: float, if: value, do: {tips: {expr: tips + 1}}"], "expect home.tips = 6"),
+        (["compute: {wet: float}", "when: wet, if: value, do: {tips: {expr: tips + 1}}"], "expect home.tips = 6"),
+        (["while: float, do: {main: false}"], "expect real home.main = false"),
+    ],
+    ids=["counted", "computed", "kept"],
+)
+def test_changes_in_a_burst_all_act(rules: list[str], outcome: str) -> None:
+    play(bouncing(rules, 12, 1) + outcome + "\nexpect no errors")

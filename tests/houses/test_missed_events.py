@@ -75,3 +75,11 @@ def test_a_report_that_reaches_the_node_before_the_agent_has_reconnected() -> No
         send mqtt.smoke 'true'
         within 20 s expect home.smoke = true
     """)
+
+
+@pytest.mark.parametrize(("seconds", "writes"), [(10, 1), (95, 0)])
+def test_only_a_recent_state_of_a_contact_causes_a_press(seconds: int, writes: int) -> None:
+    rule = "contact home.key on bus\nrule home.chime fires at home.key\nturn home.key false\nrun 20 s\n"
+    story = while_away("mqtt/bus", "stop", "press home.key", seconds)
+    errors = "no errors" if writes else "error unseen at rules.house"
+    play(HOUSE + rule + story + f"expect {writes} writes to home.chime\nexpect {errors}")

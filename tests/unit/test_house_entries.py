@@ -633,3 +633,9 @@ def test_rules_and_matches_that_let_go_of_their_outputs() -> None:
         (P("home.sauna"), True, False)
     ]
     assert Source.from_value(source).fail_safe is False
+
+
+def test_the_record_of_an_output_after_a_stop() -> None:
+    old, new = map(Decision.from_record, values_in("stops.jsonl").values())
+    assert (old.goal, old.before_stop) == (False, None)
+    assert (new.goal, new.before_stop) == (False, True)

@@ -49,7 +49,7 @@ async def hold_back(
 
     errors = output.path / ("trial",)
 
-    last_agent = ""
+    last: Change | None = None
 
     async def undo(apply: Callable[[Any], Awaitable[Any]], value: Any) -> None:
         try:
@@ -58,14 +58,14 @@ async def hold_back(
             link.failed(errors, error.code, f"{output.src} may not have been set back: {error.message}")
 
     def on_change(item: WatchItem) -> None:
-        nonlocal record, may_undo, last_agent
+        nonlocal record, may_undo, last
         if not isinstance(item, Change) or item.deleted:
             return
         if str(item.dot) == record.dot:
-            last_agent = agent_of(item.author)
+            last = item
         if str(item.dot) == record.dot and Mark.of(item.author).intent is not Intent.WISH:
             return  # it is over. A wish would be granted again
-        if apply is not None and may_undo and _ends_a_run(item, record, last_agent, output, link.wall()):
+        if apply is not None and may_undo and _ends_a_run(item, record, last, output, link.wall()):
             may_undo = False
             record = replace(record, time=item.time, dot=str(item.dot), last=Last(str(item.dot), Result(Outcome.SENT)))
             link.outputs.save(output.src, record)
@@ -88,12 +88,12 @@ async def hold_back(
             link.works(errors)
 
 
-def _ends_a_run(command: Change, record: Record, last_agent: str, output: Output, now: datetime) -> bool:
+def _ends_a_run(command: Change, record: Record, last: Change | None, output: Output, now: datetime) -> bool:
     """Return True if a rule switches off, or takes its own last command back, as after pausing a freezer."""
     is_new = str(command.dot) != record.dot and (now - command.time).total_seconds() <= DEFAULT_COMMAND_AGE_S
     has_own_safe_value = output.rules.fail_safe is not NOTHING
-    takes_back = agent_of(command.author) == last_agent and not has_own_safe_value
-    undoes = (command.value is False or takes_back) and not output.rules.is_action
+    takes_back = last is not None and agent_of(last.author) == agent_of(command.author) and last.value != command.value
+    undoes = (command.value is False or (takes_back and not has_own_safe_value)) and not output.rules.is_action
     return is_new and undoes and command.author.startswith("rules/")
 
 

@@ -90,7 +90,9 @@ def _may_return(device: DeviceState, part: PartState, value: Any) -> bool:
         return False
     if traits.must_not_repeat(value) or traits.is_timed(value) or traits.has_run_out(at_start.time, device.wall):
         return False
-    if part.slots.request is not None or part.slots.fail_safe is not None:
+    request = part.slots.request
+    only_repeats_fail_safe = request is not None and request.command is None and request.value == traits.rules.fail_safe
+    if (request is not None and not only_repeats_fail_safe) or part.slots.fail_safe is not None:
         return False
     if device.manual_changes.current.since != (at_start.decision or Decision()).since:
         return False

@@ -31,6 +31,7 @@ R13 The same holds for a message whose expiry interval has passed. A live messag
     a retained one as a lease, whose end no subscriber hears of. A will's interval begins when it is published.
 R14 A retained message that another one follows within 60 s is also sent as an event that is only good as a reading,
     unless just a measured number has changed. From these *copies*, an agent that was away gets each change in order.
+    A topic that bounces faster than the node answers gets only its first copies.
 
 Each of R1 to R11 is needed: without it, some history of kills, partitions, pauses and roaming clients leaves an
 online device shown as offline, or vice versa. ``tests/agents/mqtt/histories.py`` runs such histories.

@@ -61,6 +61,10 @@ class Lanes:
         self.waiting += 1
         return True
 
+    def in_flight(self, topic: str) -> int:
+        """Return the number of a topic's retained messages that the tree has yet to echo."""
+        return len(self._lanes[topic].sent) if topic in self._lanes else 0
+
     def last_sent(self, topic: str) -> Message | None:
         """Return the newest retained message in flight."""
         if topic not in self._lanes:

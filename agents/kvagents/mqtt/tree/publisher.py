@@ -8,6 +8,7 @@ from itertools import chain
 from typing import Any, Final
 
 from kvagents.framework.toolbox.topics import EXACT, TYPED
+from kvagents.framework.tree.brief_states import MOST_FLIPS
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Connection, Message
 from kvnode.client import Del, Put
@@ -29,6 +30,9 @@ from .restored import StoredMessage, Unsent
 from .state import BrokerState
 from .wills import Wills
 
+MOST_COPIES: Final = 2 * MOST_FLIPS
+"""With more of a topic's messages in flight, none is copied. Copies keep writes from sharing a batch, so a bouncing
+contact would hold up all others. An agent that reads this many at once reports that it has lost changes."""
 DROPPED: Final = Reason.UNSPECIFIED_ERROR
 """The answer to a held message that is not written, because its client may have sent a newer one elsewhere (R5)."""
 
@@ -131,7 +135,8 @@ class Publisher:
             self._keep_held_change(message, path)
             self._retain(item, path)
         elif message.retain:
-            if (copied := self._copies.before_retained(item)) is not None:
+            copied = self._copies.before_retained(item)
+            if copied is not None and self._lanes.in_flight(message.topic) < MOST_COPIES:
                 self._send_copy(copied, path)
             self._retain(item, path)
         else:

@@ -39,6 +39,8 @@ class Moment(NamedTuple):
 
     at: datetime
     is_late: bool = True
+    is_delayed: bool = False
+    """True if its age is certain, because its writer has named it with the mark ``[late]``."""
     has_ended: bool = False
     """True if the state that began then is over, as the mark ``[again]`` says."""
 
@@ -184,7 +186,9 @@ class Hindsight:
         if self._trigger is not None:
             moment = self._trigger[1]
             return moment if moment.is_late or has_ended else None
-        return Moment(min(state.true_at for state in states), has_ended=has_ended) if states else None
+        if not states:
+            return None
+        return Moment(min(state.true_at for state in states), is_delayed=has_ended, has_ended=has_ended)
 
     def is_in_doubt(self, path: Path, moment: Moment, value: Any) -> bool:
         """Return True if an input may have had another `value` at that moment.
@@ -221,6 +225,7 @@ def _moment_of(report: Report, now: datetime, *, is_first_sight: bool) -> Moment
     return Moment(
         at=min(happened_at(report.time, report.author), now),
         is_late=is_delayed or is_first_sight or now - report.time > ON_TIME,
+        is_delayed=is_delayed,
         has_ended=is_delayed and AGAIN in report.author,
     )
 

@@ -317,7 +317,7 @@ async def test_the_end_of_the_agent_makes_safe_and_a_new_configuration_does_not(
         assert kv.at("is") == "on"
     assert pump.done[-1] == 0
     assert kv.at("is") == "off", "what the tree says agrees with the device"
-    await anyio.sleep(5)
+    await anyio.sleep(65)
     async with running(kv, pump):
         await anyio.sleep(5)
         assert pump.done[-1] == 0, "the command from before was carried out once"

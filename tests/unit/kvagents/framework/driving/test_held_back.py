@@ -50,7 +50,7 @@ async def test_an_off_that_fails_is_an_error_until_the_trial_ends():
         await put(node, "@.trial", True)
         agent.faults = {"valve": Failed("stuck", "it is stuck")}
         await put(node, "home.valve.set", False)
-        assert node.error("wired.house.valve.trial") == "home.valve.set may still be on: it is stuck"
+        assert node.error("wired.house.valve.trial") == "home.valve.set may not have been set back: it is stuck"
         assert node.at("@.errors.wired.house.valve.trial")["code"] == "stuck"
         await put(node, "@.trial", False)
         assert node.errors() == []

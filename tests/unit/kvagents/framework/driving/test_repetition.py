@@ -61,12 +61,14 @@ def test_a_resumed_lease_still_ends():
     assert inverter.written == [30, 30, 30]
 
 
-def test_the_fail_safe_value_of_a_stop_is_repeated_in_place_of_the_command():
+@pytest.mark.parametrize(("away_s", "repeated"), [(5, 30), (61, 5)])
+def test_the_fail_safe_value_of_a_long_stop_is_repeated_in_place_of_the_command(away_s, repeated):
     inverter = relay(value=0, repeat_s=60, fail_safe=5)
     inverter.command(on=30)
     inverter.tell("on", DeviceMachine.leave)
     inverter.tell("on", DeviceMachine.accepted, 5)
-    assert written_after_restart(inverter) == [5, 5, 5]
+    inverter.now += away_s
+    assert written_after_restart(inverter) == [repeated] * 3
 
 
 def test_a_command_that_came_too_late_ends_the_repetition():
