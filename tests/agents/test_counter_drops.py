@@ -24,7 +24,7 @@ from tests.unit.kvagents.rules.model.test_recent import note
 __all__ = ["anyio_backend", "device", "wire"]
 pytestmark = pytest.mark.anyio
 METERS = [name for name, story in STORIES.items() if story.kind != "count"]
-CHANGE = Recent("change_over", P("total"), 3600, is_counter=True)
+CHANGE = Recent("change_over", P("total"), 3600, is_counter=True, is_meter=True)
 
 
 def polled(kind: str) -> VirtualNode:

@@ -137,3 +137,12 @@ def test_a_time_within_the_first_period_is_not_reported_as_missed() -> None:
     assert (home.engine.errors()[IT].code, home.log()) == ("explained", [])
     home.advance(at("07:00", day=5))
     assert (home.engine.errors()[IT], home.log()) == (None, ["06:00:00 home.valve = True"])
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("count", 2), ("energy", 0)])
+def test_only_a_meter_skips_its_zeros(kind: str, expected: int) -> None:
+    home = computing("change_over(total, 1 h)", total=2, about={"home.total": kind})
+    home.set("00:30", "home.total", 0)
+    home.set("00:40", "home.total", 2)
+    home.until("01:10")
+    assert home.value(RESULT) == expected

@@ -406,7 +406,8 @@ class Names:
         own = f"{how}_{period_s}s_{name}"
         self.inputs[own] = path
         is_counter = kind is not None and kind.record == COUNTER
-        self.recent[own] = Recent(how, path, period_s, is_counter, text=call[0])
+        is_meter = kind is not None and kind.is_meter
+        self.recent[own] = Recent(how, path, period_s, is_counter, text=call[0], is_meter=is_meter)
         return own
 
     def is_input(self, name: str) -> bool:

@@ -26,6 +26,7 @@ class Recent:
     is_counter: bool = False
     text: str = ""
     """The call, as the rule has it."""
+    is_meter: bool = False
 
     @property
     def key(self) -> str:

@@ -81,7 +81,7 @@ def test_the_stored_form_is_read_back():
     copy = Record.from_entry(recent, entry)
     assert (copy.entry(), copy.period_s, copy.is_counter) == (entry, 3600, True)
     for damaged in (None, {}, entry | {"time": "noon"}, entry | {"summaries": 3}):
-        assert Record.from_entry(recent, damaged) == Record(3600, True, is_meter=True)
+        assert Record.from_entry(recent, damaged) == Record(3600, True)
 
 
 @pytest.mark.parametrize(
