@@ -106,13 +106,10 @@ class Domain:
 
     @classmethod
     def for_writing(cls, point: Point) -> Self:
-        """The values that may be written to a point. The limits of a device are left to its agent.
-
-        A value without a device may be a script's measurement, so the range of its kind does not limit it.
-        """
+        """The values that may be written to a point. The limits of a device are left to its agent."""
         if point.source is not None:
             return cls(point.kind, point.unit, point.options, point.about.min, point.about.max, point.step)
-        low, high = point.stated_limits
+        low, high = point.plain_limits
         return cls(point.kind, point.unit, point.options, low, high, point.step)
 
     @property

@@ -16,6 +16,7 @@ from .units import conversion, is_known_unit, unit_in_force
 
 Limits = tuple[float | None, float | None]
 _NO_ABOUT: Final = About()
+_ROUNDS_TO_PERCENT: Final = (-0.5, 100.5)
 _PERCENT: Final[Limits] = (0, 100)
 
 
@@ -32,8 +33,8 @@ class Point:
     max: float | None = None
     is_group: bool = False
     """True for a group that no bus has. Its value and its commands are those of its members."""
-    stated_limits: Limits = (None, None)
-    """Like `min` and `max`, but without the 0 to 100 of a share in percent, which a measurement may overshoot."""
+    plain_limits: Limits = (None, None)
+    """Like `min` and `max`, for a value without a device. A script's measurement may overshoot 0 to 100 percent."""
 
     @property
     def kind_name(self) -> str | None:
@@ -95,9 +96,10 @@ def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types:
     if source is not None:
         limits.append((source.min, source.max))
     stated = _narrowest(limits)
-    is_share = kind is not None and (kind.min, kind.max) == _PERCENT and unit == "%"
-    low, high = _narrowest([stated, _PERCENT]) if is_share else stated
-    return Point(path, source, about, kind, unit, low, high, stated_limits=stated)
+    if kind is None or (kind.min, kind.max) != _PERCENT or unit != "%":
+        return Point(path, source, about, kind, unit, *stated, plain_limits=stated)
+    plain = stated if kind.is_only_measured else _narrowest([stated, _ROUNDS_TO_PERCENT])
+    return Point(path, source, about, kind, unit, *_narrowest([stated, _PERCENT]), plain_limits=plain)
 
 
 def _narrowest(limits: Sequence[Limits]) -> Limits:

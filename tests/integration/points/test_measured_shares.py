@@ -20,7 +20,7 @@ from tests.support.commands import kv_here
 __all__ = ["kv_here"]
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
-READINGS = {"battery": 100.4, "humidity": 101.5, "cover": -0.5, "percent": 130, "brightness": 100.39}
+READINGS = {"battery": 100.4, "humidity": 101.5, "cover": -0.5, "percent": 100.4, "brightness": 100.39}
 
 
 @pytest.fixture
@@ -90,5 +90,8 @@ def test_stated_limits_and_the_range_of_a_device_stay(client):
         for path in ("home.goal", "home.typed"):
             with pytest.raises(Refused, match="at most 100"):
                 write(path, 100.4)
+    client.set("@.about.home.slider", {"kind": "percent"})
+    with pytest.raises(Refused, match="at most 100"):
+        client.set("home.slider", 101)
     point = client.point("home.dimmer").point
     assert (point.min, point.max) == (0, 100)
