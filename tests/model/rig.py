@@ -385,7 +385,7 @@ def _engine(points) -> Engine:
     for path, source in _sources(points).items():
         index.take(source_of(Path.parse(path)), source.value())
     engine = Engine()
-    engine.facts.describe = {point.path: index.point(point.path) for point in points}.__getitem__
+    engine.facts.describe = index.point
     return engine
 
 

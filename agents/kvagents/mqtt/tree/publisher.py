@@ -200,8 +200,9 @@ class Publisher:
 
     def _write(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
         """Write a message to the tree, after the on/off values that it has replaced. Raises Denied or ValueError."""
-        for older in self._held.take_changes(item.message.topic):
-            self._write_one(older, path, guard)
+        if self._held.changes:
+            for older in self._held.take_changes(item.message.topic):
+                self._write_one(older, path, guard)
         self._write_one(item, path, guard)
 
     def _write_one(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:

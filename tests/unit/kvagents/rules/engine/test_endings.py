@@ -31,7 +31,7 @@ def outcome(states, paths, rules):
         for parting in partings:
             if (end := last_value(parting, Point(parting.output))) is not None:
                 result[parting.output] = f"goes {end}"
-            elif parting.is_named:
+            elif parting.is_named and not parting.is_finished:
                 result[parting.output] = "stays"
     return result
 
