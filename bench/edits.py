@@ -33,6 +33,7 @@ from bench.house.kv import host_environment
 from bench.house.usage import reaped_cpu_s, usage
 from bench.modbus import meter
 from kvagents.knx.datapoints import address_number
+from kvagents.rules.runtime.outbox import REST_S
 from kvnode.testing.processes import free_port
 
 HOST: Final = "attic"
@@ -194,7 +195,7 @@ class Hotel:
                     await self.line.say(motion, payload)
                     await self.line.until_written(lamp, payload)
                     waits_s.append(time.perf_counter() - start)
-                    await anyio.sleep(2 * STEP_S)
+                    await anyio.sleep(REST_S + STEP_S)
 
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(walk)

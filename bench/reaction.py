@@ -16,6 +16,7 @@ import anyio
 from bench.calls import Calls
 from bench.house.job import LAMP, Job, connected
 from bench.house.kv import RULES, mqtt_values
+from kvagents.rules.runtime.outbox import REST_S
 from kvhouse.testing import House
 from kvhouse.testing.house import run_unchecked_house
 from kvhouse.testing.mqtt import BrokerProgram
@@ -86,13 +87,16 @@ def counts() -> dict[str, float]:
             for number in range(WARM_UP):
                 await devices.report(number % JOB.devices)
                 await devices.react(moves=number % 2 == 0)
-                await anyio.sleep(PACE_S)
+                await anyio.sleep(REST_S + PACE_S)
             with calls.counted():
                 for number in range(ROUNDS):
                     await devices.report(number % JOB.devices)
                     await anyio.sleep(PACE_S)
-                readings, commands = calls.count, 0
-                for number in range(ROUNDS):
+            readings = calls.count
+            commands = 0
+            for number in range(ROUNDS):
+                await anyio.sleep(REST_S)
+                with calls.counted():
                     before = calls.count
                     await devices.command(moves=number % 2 == 0)
                     commands += calls.count - before
@@ -100,6 +104,7 @@ def counts() -> dict[str, float]:
                     await anyio.sleep(PACE_S)
             on_path = 0
             for number in range(ROUNDS):
+                await anyio.sleep(REST_S)
                 path = PathCalls()
                 with path.counted():
                     await devices.command(moves=number % 2 == 0)

@@ -17,8 +17,9 @@ from bench.house.usage import Usage, memory_mb, reaped_disk_bytes, usage
 
 PATIENCE_S: Final = 300.0
 SETTLE_S: Final = 20.0
-MOTION_EVERY_S: Final = 0.237
-"""Not a multiple of the interval between readings, so that motion meets them at every offset."""
+MOTION_EVERY_S: Final = 0.287
+"""Not a multiple of the interval between readings, so that motion meets them at every offset. A rule commands four
+times a second at most."""
 STATISTICS_EVERY_S: Final = 300.0
 STATISTICS_S: Final = 20.0
 """Home Assistant compiles statistics ten seconds after every fifth minute, and is done by this time."""
@@ -60,6 +61,7 @@ async def measure(
                 fields.append(await stack.enter_async_context(system.devices()))
                 await _first_reaction(fields[-1])
             figures[name].start_s = time.perf_counter() - began
+            await _end_motion(fields[-1])
 
         say("every device reports once")
         await _report(fields, job, job.devices / job.per_second + SETTLE_S)
@@ -116,7 +118,12 @@ async def _first_reaction(devices: Field) -> None:
         with suppress(TimeoutError):
             await asyncio.wait_for(devices.react(moves=attempt % 2 == 0), 0.05 + attempt / 500)
             break
+
+
+async def _end_motion(devices: Field) -> None:
+    """Leave the lamp off, with no command under way."""
     for moves in (False, True, False):
+        await asyncio.sleep(MOTION_EVERY_S)
         with suppress(TimeoutError):
             await asyncio.wait_for(devices.react(moves=moves), 0.05)
 
