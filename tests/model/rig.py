@@ -19,7 +19,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
 from kvagents.framework.planning.profiles import TIMEOUT_S, Profile
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.model.state import State
 from kvnode.core.path import Path
 from kvnode.model.holds import Intent, Mark, SafetyHold, is_automatic

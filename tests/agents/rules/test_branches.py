@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kvagents.rules.checking.meaning import meaning_of
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvnode.core.path import Path
 from tests.agents.rules.house import ROOT, House, at, plan, problems
 

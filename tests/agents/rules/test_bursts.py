@@ -10,7 +10,7 @@ import pytest
 
 from kvagents.rules.agent import Rules
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvnode.core.path import Path
 from kvnode.model.sources import ACTION, Source
 from tests.agents.rules.house import at, plan

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.model.sources import PartOf, Source

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.model.state import State
 from kvnode.core.path import Path
 from tests.agents.rules.house import House, at, plan, problems

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvagents.framework.planning.moments import Place
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.parsing.every import Every
 from kvnode.core.path import Path
 from tests.agents.rules.house import House, problems

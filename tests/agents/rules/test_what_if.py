@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from kvagents.rules.engine.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.model.state import SUSPENSION
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path

@@ -31,7 +31,8 @@ from kvagents.framework.planning.profiles import TRAVEL_S
 from kvagents.rules.arbitration.arbiter import Arbiter
 from kvagents.rules.arbitration.bids import Bid
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fact import Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.gaps import Gaps
 from kvagents.rules.model.running import ON_TIME_S, Running
 from kvagents.rules.model.state import Debt, Stage, State, Want

@@ -8,7 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
 from kvagents.framework.planning.stored_times import ClockStep
-from kvagents.rules.model.facts import Fact, Facts
+from kvagents.rules.model.fact import Fact
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.state import Want
 from kvagents.rules.parsing.rule import Write
 from kvnode.core.path import Path

@@ -11,7 +11,8 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fact import Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.reasons import Because
 from kvagents.rules.parsing.rule import Rule, Step
 

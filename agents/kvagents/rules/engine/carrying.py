@@ -15,7 +15,8 @@ from kvagents.rules.engine.branches import choose_case
 from kvagents.rules.engine.repeats import stop_repeating
 from kvagents.rules.model import gaps
 from kvagents.rules.model.current_run import last_writes
-from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fact import Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import STEP

@@ -6,7 +6,8 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.model.facts import Explained, Facts, Undecided, Unknown
+from kvagents.rules.model.fact import Explained, Undecided, Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.gaps import Gaps
 from kvagents.rules.model.running import Running
 from kvagents.rules.parsing.rule import AUTHOR

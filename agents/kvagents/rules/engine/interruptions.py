@@ -28,7 +28,8 @@ from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.meetings import question_of
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.current_run import UNKNOWN_AGE, last_writes
-from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fact import Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.footprint import Setting, is_level, source_of
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import PendingSteps, Want

@@ -10,7 +10,8 @@ from typing import Any, Final
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import gestures, loop_guard
 from kvagents.rules.engine.steps import Steps
-from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fact import Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.reasons import Because
 from kvagents.rules.model.running import GestureStart, Running
 from kvagents.rules.model.state import PendingSteps

@@ -30,7 +30,8 @@ from kvagents.rules.engine.loop_guard import LoopGuard
 from kvagents.rules.engine.repeats import Repeats, stop_repeating
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.model.current_run import QUESTION, UNKNOWN_AGE, last_writes
-from kvagents.rules.model.facts import Facts, Undecided, Unknown
+from kvagents.rules.model.fact import Undecided, Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.footprint import is_level
 from kvagents.rules.model.gaps import Gaps
 from kvagents.rules.model.reasons import Because

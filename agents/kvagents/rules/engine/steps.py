@@ -25,7 +25,8 @@ from kvagents.rules.engine.branches import certain_steps, choose_case
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.safety_ends import SafetyEnds
 from kvagents.rules.engine.tracing import trace
-from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fact import Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.gaps import Gaps
 from kvagents.rules.model.running import Running
 from kvagents.rules.model.state import STEP

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.framework.toolbox.inbox import Answer
-from kvagents.rules.model.facts import Unknown
+from kvagents.rules.model.fact import Unknown
 from kvagents.rules.model.state import MAX_RUNS, PendingSteps, State, TracedRun, answer_input
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, UNANSWERED, Rule, Step, Write, are_levels
 from kvnode.core.path import Path

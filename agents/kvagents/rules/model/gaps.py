@@ -27,7 +27,8 @@ from typing import Any, Final
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.model.current_run import UNKNOWN_AGE
-from kvagents.rules.model.facts import MISSING, Fact, Facts, Unknown
+from kvagents.rules.model.fact import MISSING, Fact, Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.running import LastEvaluation, Running, SeenChange
 from kvagents.rules.parsing.rule import AUTHOR, TIME_NAMES, Rule
 from kvnode.core.path import Path

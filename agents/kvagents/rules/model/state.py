@@ -13,7 +13,7 @@ from enum import StrEnum
 from functools import cached_property, lru_cache
 from typing import Any, Final, NamedTuple, Self
 
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.footprint import Setting
 from kvagents.rules.model.stored import (

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from kvagents.framework.planning.expression import Expression
-from kvagents.rules.model.facts import INPUT_CODES, NOT_SET, Undecided, Unknown
+from kvagents.rules.model.fact import INPUT_CODES, Undecided, Unknown
+from kvagents.rules.model.facts import NOT_SET
 from kvagents.rules.model.reasons import Because
 from kvnode.data.clock import CLOCK
 

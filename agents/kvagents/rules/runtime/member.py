@@ -9,7 +9,7 @@ from typing import Final
 
 from kvagents.framework import Inputs, Known, Link
 from kvagents.rules.engine.seen import Seen
-from kvagents.rules.model.facts import Explained, Undecided, Unknown
+from kvagents.rules.model.fact import Explained, Undecided, Unknown
 from kvagents.rules.model.state import State
 from kvagents.rules.model.status import RuleError, UrgentError
 from kvagents.rules.parsing.rule import Rule

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.data.lateness import repeated

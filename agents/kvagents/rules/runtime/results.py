@@ -12,7 +12,7 @@ from typing import Final
 from kvagents.framework import Link
 from kvagents.rules.engine.computed import is_in_tree
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.facts import INPUT_CODES
+from kvagents.rules.model.fact import INPUT_CODES
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.trial.shadow import reaches_out
 from kvnode.core.path import Path

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.facts import MISSING, Fact
+from kvagents.rules.model.fact import MISSING, Fact
 from kvagents.rules.model.state import State
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import ABSENT

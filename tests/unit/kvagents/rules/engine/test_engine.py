@@ -7,7 +7,7 @@ import pytest
 from kvagents.rules.engine import delays
 from kvagents.rules.engine.acts import Acts
 from kvagents.rules.engine.computed import is_in_tree
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvnode.core.path import Path
 from kvnode.data.clock import AWAITS_SERVER
 from kvnode.model.holds import SafetyHold

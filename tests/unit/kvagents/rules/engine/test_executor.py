@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from kvagents.framework.toolbox.inbox import Answer, Question, entry_of
 from kvagents.rules.engine.asking import Asking
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.model.state import PendingSteps, State, TracedRun
 from kvnode.core.path import Path
 from tests.unit.kvagents.rules.bench import DAY, HOUR, IT, MINUTE, NOON, Home, at, home, running_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from tests.unit.kvagents.rules.bench import HOUR, IT, NOON, Home, at, home, rule_of
 
 WATER = {"when": "key", "do": [{"valve": True}, "30 min", {"valve": False}]}

@@ -7,7 +7,8 @@ import pytest
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.model.chains import Chains
-from kvagents.rules.model.facts import MISSING, Explained, Fact, Facts, Undecided, Unknown
+from kvagents.rules.model.fact import MISSING, Explained, Fact, Undecided, Unknown
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.own_writes import OwnWrites
 from kvagents.rules.parsing.rule import Aggregate
 from kvnode.client import ABSENT

@@ -2,7 +2,8 @@
 
 import pytest
 
-from kvagents.rules.model.facts import MISSING, Fact, Facts
+from kvagents.rules.model.fact import MISSING, Fact
+from kvagents.rules.model.facts import Facts
 from kvagents.rules.model.gaps import Gaps, distrust
 from tests.unit.kvagents.rules.bench import DAY, HOUR, MINUTE, NOON, SECOND, home, rule_of, running_of, step_of
 

@@ -5,7 +5,7 @@ import pytest
 from kvagents.framework.toolbox.inbox import Answer
 from kvagents.rules.model.activation import on_rename
 from kvagents.rules.model.current_run import QUESTION, TWIN
-from kvagents.rules.model.facts import Explained, Fact, Undecided, Unknown
+from kvagents.rules.model.fact import Explained, Fact, Undecided, Unknown
 from kvagents.rules.model.footprint import is_level, source_of
 from kvagents.rules.model.running import next_minute
 from kvagents.rules.model.state import LastTrigger, PendingSteps, State, TracedRun

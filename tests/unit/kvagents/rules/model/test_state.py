@@ -5,7 +5,7 @@ import dataclasses
 import pytest
 
 from kvagents.rules.engine import deadlines
-from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.fact import Fact
 from kvagents.rules.model.fingerprint import Fingerprint
 from kvagents.rules.model.footprint import Setting, Undone
 from kvagents.rules.model.state import (
