@@ -93,8 +93,10 @@ def _ends_a_run(command: Change, record: Record, last: Change | None, output: Ou
     is_new = str(command.dot) != record.dot and (now - command.time).total_seconds() <= DEFAULT_COMMAND_AGE_S
     has_own_safe_value = output.rules.fail_safe is not NOTHING
     takes_back = last is not None and agent_of(last.author) == agent_of(command.author) and last.value != command.value
-    undoes = (command.value is False or (takes_back and not has_own_safe_value)) and not output.rules.is_action
-    return is_new and undoes and command.author.startswith("rules/")
+    if output.rules.is_action or not is_new:
+        return False
+    undoes = command.value is False or (takes_back and not has_own_safe_value)
+    return undoes and command.author.startswith("rules/")
 
 
 async def _read_state(link: Link, output: Output, read: Callable[[], Awaitable[Any]]) -> None:

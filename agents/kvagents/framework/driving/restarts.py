@@ -34,9 +34,10 @@ def on_stop(part: PartState) -> None:
     """Note the value that the fail-safe value is about to replace."""
     has_other_reason = part.slots.fail_safe is not None or part.slots.is_locked
     is_controlled = part.watchdog.is_leased or part.traits.turn is not None
-    if has_other_reason or is_controlled or part.traits.rules.fail_safe is NOTHING or part.before_stop is not None:
+    if has_other_reason or is_controlled or part.traits.rules.fail_safe is NOTHING:
         return
-    part.before_stop = part.reports.value if part.slots.own_value is None else part.slots.own_value
+    if part.before_stop is None:  # or else that of an earlier stop has yet to be put back
+        part.before_stop = part.reports.value if part.slots.own_value is None else part.slots.own_value
 
 
 def value_to_record(part: PartState) -> Any:
@@ -51,7 +52,9 @@ def value_to_record(part: PartState) -> Any:
 def on_start(device: DeviceState, part: PartState, *, is_clock_right: bool) -> None:
     """Decide whether the stop in a new part's record was short. After a boot, the clock may not have run meanwhile."""
     cause = part.causes.current
-    if cause is None or cause.reason is not Reason.AGENT_STOPPED or cause.time is None or not is_clock_right:
+    if cause is None or cause.reason is not Reason.AGENT_STOPPED:
+        return
+    if cause.time is None or not is_clock_right:
         return
     left_s = BACK_WITHIN_S - (device.wall - cause.time).total_seconds()
     if 0 <= left_s <= BACK_WITHIN_S + CLOCKS_DIFFER_S:
@@ -71,7 +74,9 @@ def put_back(device: DeviceState, part: PartState) -> None:
     expires = part.put_back_by
     part.before_stop = None
     part.put_back_by = None
-    if value is None or expires is None or device.now > expires or not _may_return(device, part, value):
+    if expires is None or device.now > expires:
+        return
+    if value is None or not _may_return(device, part, value):
         return
     part.losses.forget_command()
     if (within_s := part.traits.rules.renew_within_s) is not None and part.records.at_start.time is not None:

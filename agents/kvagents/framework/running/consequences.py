@@ -180,7 +180,7 @@ def _removed_while_off(
         off = [parting for parting in own if parting.output in removed and parting.value is False]
         if off and entry not in besides:
             staying = (_unjudged(parting._replace(way=Way.STAYS), before, after) for parting in off)
-            yield entry, tuple(one for one in staying if not defies_fail_safe(one.point, False))
+            yield entry, tuple(output for output in staying if not defies_fail_safe(output.point, False))
 
 
 def _partings_under(wiring: Wiring, before: Wiring, root: Path) -> Partings:

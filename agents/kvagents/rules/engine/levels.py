@@ -1,7 +1,7 @@
 """Picks the writes that merely follow a rule's inputs, so that the ``outbox`` may send only the newest. Pure.
 
-A pump that follows a float needs no command for each bounce. But each press counts, and so does each step of a sequence,
-and each change of a value that another rule follows: that one may be waiting for a brief leak.
+A pump that follows a float needs no command for each bounce. But each press counts, and so does each step of a
+sequence, and each change of a value that another rule follows: that one may be waiting for a brief leak.
 """
 
 from __future__ import annotations

@@ -98,7 +98,8 @@ class Safety:
         for path in list(writes):
             awaits_driver = path in self._renamed and self._engine.is_enforced(present[path])
             awaits_else = self._engine.must_outlast_rule(rule.path, present[path], wall)
-            if awaits_driver or path in self._placed_until or (awaits_else and member.pending.refusal is None):
+            must_stay = awaits_driver or path in self._placed_until
+            if must_stay or (awaits_else and member.pending.refusal is None):
                 del writes[path]
             elif path not in self._renamed and self._must_learn_to_stay(present[path], rule):
                 writes[path] = replace(present[path], then={}, stays=True).entry()
