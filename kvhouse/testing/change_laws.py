@@ -72,14 +72,15 @@ LAWS: Final = (starts_need_true_states, missed_changes_act)
 def sole_rules(journal: Journal) -> list[Condition]:
     """Return the rules on switches whose output is a plain relay that no other rule or trial has."""
     rules = list(journal.conditions)
-    for rule in journal.rules:
+    for number, rule in enumerate(journal.rules, 1):
+        name = f"rule{number}"
         terms = (Term(rule.input, True),)
         if rule.form == "follows":
-            rules.append(Condition(rule.output, True, terms, otherwise=False))
+            rules.append(Condition(rule.output, True, terms, otherwise=False, name=name))
         elif rule.form == "locked":
-            rules.append(Condition(rule.output, False, terms, is_safety=True))
+            rules.append(Condition(rule.output, False, terms, is_safety=True, name=name))
         elif rule.form == "runs":
-            rules.append(Condition(rule.output, True, terms, is_triggered=True))
+            rules.append(Condition(rule.output, True, terms, is_triggered=True, name=name))
     ruled = [rule.output for rule in journal.rules] + [rule.output for rule in journal.conditions]
     return [rule for rule in rules if ruled.count(rule.output) == 1 and _is_plain(journal, rule)]
 
@@ -188,12 +189,15 @@ def _is_in_doubt(rule: Condition, inputs: Mapping[str, Channel], span: Span, fau
         return False
     if back - span.begin > RECALL_S:
         return True
+    if rule.needs_any:  # one term begins it, but it takes all of them to know that it had ended before
+        has_ended_unseen = any(began <= earlier.end < span.begin for earlier in rule.spans(inputs))
+        return has_ended_unseen and sum(bool(times) for times in changes) > 1
     changed_since = [times for times in changes if times and times[-1] >= span.begin]
-    return len(changed_since) > 1 and not rule.needs_any
+    return len(changed_since) > 1
 
 
 def _is_reported(journal: Journal, rule: Condition, begin: float, due: float) -> bool:
-    """Return True if the error ``unseen`` names one of the rule's inputs, by the first look after `due`."""
+    """Return True if the error ``unseen`` is open at this rule, by the first look after `due`."""
     last = next((look.time for look in journal.looks if look.time >= due), journal.end)
-    errors = [text for look in journal.looks if begin <= look.time <= last for text in look.errors.values()]
-    return any(text.startswith("unseen: ") and term.path in text for text in errors for term in rule.terms)
+    error = f"rules.house.{rule.name}.unseen"
+    return any(error in look.errors for look in journal.looks if begin <= look.time <= last)

@@ -39,6 +39,7 @@ class Condition(NamedTuple):
     is_triggered: bool = False
     otherwise: Any = None
     is_safety: bool = False
+    name: str = ""
 
     @property
     def only_protects(self) -> bool:

@@ -90,6 +90,7 @@ MORE_LAWS: Final = (
     *ending_laws.LAWS,
     *assurance_laws.LAWS,
     *explanation_laws.LAWS,
+    *DEFAULT_LAWS,
 )
 
 _PARTS: Final = {
@@ -331,8 +332,9 @@ class _Player:
     ) -> None:
         self._house.channel(output)
         rule = parse_condition(output, _value(value), form, text, _value(otherwise or ""), is_safety=bool(safety))
-        self.journal.conditions.append(rule)
-        await self._house.load({f"{RULES}.condition{len(self.journal.conditions)}": rule.entry()})
+        name = f"condition{len(self.journal.conditions) + 1}"
+        self.journal.conditions.append(rule._replace(name=name))
+        await self._house.load({f"{RULES}.{name}": rule.entry()})
 
     @_step("add up NAME over TIME as NAME")
     async def _add_up(self, meter: str, period: str, path: str) -> None:
@@ -771,11 +773,11 @@ class _Player:
 
     @_step(CHECK_OWNERS)
     async def _check_owners(self) -> None:
-        self._check_only((*owner_laws.LAWS, *assurance_laws.LAWS))
+        self._check_only((*owner_laws.LAWS, *assurance_laws.LAWS, *DEFAULT_LAWS))
 
     @_step(CHECK_ENDINGS)
     async def _check_endings(self) -> None:
-        self._check_only(ending_laws.LAWS)
+        self._check_only((*ending_laws.LAWS, *DEFAULT_LAWS))
 
     @_step(CHECK_DEFAULTS)
     async def _check_defaults(self) -> None:
