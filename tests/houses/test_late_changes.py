@@ -199,3 +199,27 @@ def test_a_bouncing_float_gives_its_pump_few_commands_and_the_newest_value(rule:
 )
 def test_changes_in_a_burst_all_act(rules: list[str], outcome: str) -> None:
     play(bouncing(rules, 12, 1) + outcome + "\nexpect no errors")
+
+
+@pytest.mark.parametrize("away", ["1 s", "10 min"])
+def test_a_brief_leak_shuts_a_main_whose_agent_is_away(away: str) -> None:
+    play(f"""
+        hosts attic
+        device bus gpio on attic
+        device box mqtt on attic
+        contact home.leak on bus
+        relay home.main on box
+        rule home.main becomes false while home.leak, safety
+        agent rules house on attic
+        run 9 s
+        set home.main true
+        run 2 s
+        stop mqtt/box
+        press home.leak
+        run {away}
+        start mqtt/box
+        run 20 s
+        expect real home.main = false
+        set home.main true
+        within 5 s expect real home.main = true
+    """)

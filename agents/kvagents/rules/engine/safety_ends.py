@@ -7,7 +7,8 @@ first. With ``while: leak, do: {main: false}, else: {main: false}``::
     the agent records the wish  the rule lifts the hold, and the wish applies
 
 An ``else`` gives way to an active rule, and to a person who has asked for the held value in the meantime. After an
-alarm, the hold itself tells the agent that its value `stays`.
+alarm, the hold itself tells the agent that its value `stays`. Such a hold waits for an agent that is away, or a brief
+leak would shut nothing.
 """
 
 from __future__ import annotations
@@ -60,13 +61,13 @@ class SafetyEnds:
         return replace(hold, then=then)
 
     def must_outlast_rule(self, running: Running, hold: SafetyHold, now: datetime) -> bool:
-        """Return True while the hold of a rule that has ended waits for the agent to record its ``else``."""
+        """Return True while the hold of a rule that has ended waits for the agent to record it, or its ``else``."""
         state = running.state
         held = next((write for write in running.rule.writes if write.command == hold.src), None)
-        if held is None or not self._agents.enforces(hold.src):
+        if held is None or state.active or state.since is None:
             return False
-        if state.active or state.since is None:
-            return False
+        if not self._agents.enforces(hold.src):
+            return hold.stays and hold.src in self._agents and not held.needs_cause(hold.value)
         if held.profile.needs_cause(hold.value) and now - state.since > DOOR_HOLD_OUTLASTS:
             return False
         is_awaited = False
