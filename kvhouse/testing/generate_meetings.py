@@ -29,7 +29,8 @@ class _Meetings:
     def lines(self) -> Iterator[str]:
         rng = self._rng
         yield from self._build()
-        yield from ("run 9 s", self._flip("home.leak"), self._flip("home.leak"), "try set home.main true", "run 16 s")
+        yield from ("run 9 s", self._flip("home.leak"), self._flip("home.leak"), "run 16 s")
+        yield "try set home.main true"  # the hold of that brief leak has ended by now
         for _ in range(2):
             yield from rng.choice((self._split, self._split, self._power_cut, self._slow_return))()
             yield from ("recover", "run 9 s", self._flip("home.motion"), "run 9 s")

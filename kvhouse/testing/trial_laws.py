@@ -27,7 +27,6 @@ def nothing_is_abandoned(journal: Journal) -> Iterator[str]:
     for output in _on_trial(journal):
         channel = output.channel
         is_timed = any(wired.rule.form == "runs" for wired in output.rules) and not output.commands
-        is_timed &= channel.mirror is None  # that rule pauses its output, and a trial switches nothing on for it
         if not is_timed and channel.attributes.get("fail_safe") is not False:
             continue
         for trial in output.trials:
