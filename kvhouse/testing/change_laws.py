@@ -59,6 +59,8 @@ def missed_changes_act(journal: Journal) -> Iterator[str]:
                 continue
             if rule.value in output.between(span.begin, due) or _is_operated(journal, output, span.begin, due):
                 continue
+            if _has_ended_before_its_agent_returns(journal, rule, span, faults):
+                continue
             missed = f"{output.path} was not set to {rule.value} for the change at {span.begin:.1f} s"
             if not _is_in_doubt(rule, inputs, span, faults):
                 yield f"{missed}, although nothing was in doubt"
@@ -166,6 +168,15 @@ def _is_gap(journal: Journal, fault: Fault) -> bool:
         brokers = [host for name, kind in journal.kinds.items() if kind == "mqtt" for host in journal.hosts_of[name]]
         return fault.places.isdisjoint(brokers)  # a broker takes no report without its node
     return fault.kind.endswith("cut") and fault.places.isdisjoint(journal.kinds)
+
+
+def _has_ended_before_its_agent_returns(journal: Journal, rule: Condition, span: Span, faults: list[Fault]) -> bool:
+    """Return True for a safety hold that could not have acted. Only after a leak does a hold's value stay."""
+    if not rule.is_safety or any("leak" in term.path for term in rule.terms):
+        return False
+    hosts = journal.hosts_of[journal.channels[rule.output].device]
+    nodes = {f"node@{host}" for host in hosts}
+    return any(fault.program in nodes and span.end <= fault.end for fault in faults)
 
 
 def _is_operated(journal: Journal, output: Channel, begin: float, end: float) -> bool:
