@@ -46,6 +46,7 @@ from . import (
 )
 from .generate import generate
 from .laws import Broken
+from .mirrors import mirror_half
 from .network import OWNER
 from .scenario import ScenarioError, play
 from .search import Trial, breaches, judge, shrink
@@ -116,10 +117,14 @@ def main(argv: list[str] | None = None) -> int:
         return max([_compare_twins(file) for file in args.files])
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
-    make = _ALL_FAMILIES.get(args.only, generate_any)
+    make = partial(_house_or_image, _ALL_FAMILIES.get(args.only, generate_any))
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
     return _many(make, seeds, args.jobs)
+
+
+def _house_or_image(family: Callable[[int], str], seed: int) -> str:
+    return mirror_half(family(seed), seed)
 
 
 class _Log(logging.Handler):
