@@ -19,6 +19,9 @@ ANSWER_S: Final = 15.0
 """The longest time for which a person waits for an outcome."""
 ECHO_S: Final = 5.0
 """For this long after a write, a wall switch need not count."""
+SHORT_STOP_S: Final = 60.0 + REACTION_S
+"""An agent that is back within this time may put back what its fail-safe value has replaced."""
+_JUST_S: Final = 0.001
 
 
 class Cause(NamedTuple):
@@ -283,6 +286,9 @@ def _of_fail_safe(output: Demands) -> Iterator[Cause]:
     for time in (REACTION_S, *(time for fault in route.faults for time in (fault.begin, fault.end))):
         yield Cause("fail-safe", time - REACTION_S, route.deadline(time), attributes["fail_safe"])
         yield Cause("end of the fail-safe", time - REACTION_S, route.deadline(time), WANTED)
+    for fault in route.faults:
+        if fault.kind == "stopped" and fault.end - fault.begin <= SHORT_STOP_S:
+            yield Cause("short stop", fault.end, route.deadline(fault.end), output.channel.at(fault.begin - _JUST_S))
 
 
 def _of_trials(output: Demands) -> Iterator[Cause]:

@@ -45,6 +45,7 @@ _NAMES: Final = {
     "power cut": _AGAIN,
     "unnoticed wall switch": _AGAIN,
     "end of the fail-safe": _AGAIN,
+    "short stop": {"restore"},
     "outdated host": _AGAIN,
     "return of the newer host": _AGAIN,
 }

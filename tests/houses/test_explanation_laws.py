@@ -29,10 +29,11 @@ HOUSE = """
     agent series house on pi
     run 16 s
 """
-STOP = "set home.valve true; run 10 s; stop BUS/bus; run 1 s; start BUS/bus"
+STOP = "set home.valve true; run 10 s; stop BUS/bus; run 80 s; start BUS/bus"
 HOLD = "turn home.dry true; run 10 s; hold home.valve false for 20 s; run 30 s"
 STORIES = {
     "a stop": (STOP, ["person", "fail-safe at a stop"]),
+    "a short stop": (STOP.replace("80 s", "10 s"), ["person", "fail-safe at a stop", "restore"]),
     "a lease": ("set home.valve true for 20 s; run 30 s", ["person", "fail-safe without a writer"]),
     "a hold": (HOLD, ["rule", "hold", "end of a hold"]),
     "a release": (f"{HOLD.replace('20 s', '60 s')}; release home.valve", ["rule", "hold", "end of a hold"]),

@@ -223,3 +223,11 @@ def test_a_brief_leak_shuts_a_main_whose_agent_is_away(away: str) -> None:
         set home.main true
         within 5 s expect real home.main = true
     """)
+
+
+@pytest.mark.parametrize(
+    "rule", ["while: door, do: {siren: true}, else: {siren: false}", "when: door, do: {siren: {expr: value}}"]
+)
+def test_a_late_change_undoes_no_later_command(rule: str) -> None:
+    after = "expect real home.siren = true\n" + VISIT + "expect real home.siren = false"
+    play(story([rule], "restart", VISIT + "set home.siren true\nrun 2 s") + after)
