@@ -249,6 +249,9 @@ class _History:
             return self._fail_safes(time)
         if cause.why == "rule" and not self._may_act(rule, cause):
             return set()
+        is_wish_replaced = bool(output.states) and any(command.time < time for command in output.commands)
+        if cause.why == "end of a safety rule" and is_wish_replaced:  # by a refused command, so the rule wishes anew
+            names.add("rule")
         if not all(route.is_clear(time) for route in output.routes):  # a wish or a hold may go out anew, or late
             if names & {"rule", "end of a hold"}:
                 names |= {"rule", "end of a hold", "restore"}

@@ -231,3 +231,9 @@ def test_a_brief_leak_shuts_a_main_whose_agent_is_away(away: str) -> None:
 def test_a_late_change_undoes_no_later_command(rule: str) -> None:
     after = "expect real home.siren = true\n" + VISIT + "expect real home.siren = false"
     play(story([rule], "restart", VISIT + "set home.siren true\nrun 2 s") + after)
+
+
+@pytest.mark.parametrize("away_s", [0, 1, 2, 3, 4])
+def test_a_change_that_waits_for_its_node_keeps_its_true_age(away_s: int) -> None:
+    steps = f"turn home.door true\nrun 0.5 s\nturn home.door false\nrun 0.5 s\nset home.armed true\nrun {away_s} s"
+    play(story(ALARMS["while"], "node", steps) + SILENT)
