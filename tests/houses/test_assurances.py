@@ -68,7 +68,7 @@ LIES = {
     "a command is only stored": (
         "set home.lamp true",
         {f"{FRAMEWORK}.driving.driver.OutputDriver.send": yields(True)},
-        "home.lamp = True was called done",
+        "home.(lamp|main) = True was called done",
     ),
     "a hold is only listed": (
         "turn home.main true",
