@@ -171,7 +171,7 @@ def test_a_house_does_what_the_table_says(row: str, obstacle: Obstacle) -> None:
         assert result(journal, "home.garage") == "done" or result(journal, "home.opener") != "done"
 
 
-@pytest.mark.slow
+@pytest.mark.proof
 @pytest.mark.parametrize(("row", "obstacle"), [case for case in CASES if not case.values[1].changes_rules])
 def test_the_laws_accept_a_row(row: str, obstacle: Obstacle) -> None:
     rules = "rule home.lamp follows home.night\nrule home.garage closes while home.night"
