@@ -38,7 +38,9 @@ from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
 from kvagents.rules.engine.endings import ends_of
+from kvagents.rules.model.recent import Record as PastRecord
 from kvagents.rules.model.state import Debt, Life, PendingSteps, Stage, State, Want
+from kvagents.rules.parsing.recent import Recent
 from kvagents.web.remembered import Remembered
 from kvhouse.upkeep import archive
 from kvnode.cli.trust.agent_keys import waiting_keys
@@ -639,3 +641,10 @@ def test_the_record_of_an_output_after_a_stop() -> None:
     old, new = map(Decision.from_record, values_in("stops.jsonl").values())
     assert (old.goal, old.before_stop) == (False, None)
     assert (new.goal, new.before_stop) == (False, True)
+
+
+def test_the_past_of_a_meter_that_reads_zero() -> None:
+    [state] = values_in("meter-zero.jsonl").values()
+    recent = Recent("change_over", P("home.solar"), 3600, is_counter=True, is_meter=True)
+    record = PastRecord.from_entry(recent, state["past"][recent.key])
+    assert (record.value, record.before_zero) == (0, 12_000)

@@ -2,10 +2,12 @@
 
 import json
 import re
+from pathlib import Path as FilePath
 
 import pytest
 
-from kvagents.web.meter_totals import FILE
+from kvagents.web.meter_totals import FILE, MeterTotals
+from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.agents.web.server import WebProcess
 from tests.agents.web.test_prometheus import ask_prometheus, scraped
@@ -72,3 +74,10 @@ def test_prometheus_adds_up_what_the_meters_have_counted(web, tmp_path):
         assert by_story('kvnode_reading_count_items{path=~"lab.*"}') == {"open_windows": 0}
     for name, gain in gains.items():  # it extrapolates by up to one interval at each end
         assert 0.99 * STORIES[name].gain < gain < 3 * STORIES[name].gain
+
+
+@pytest.mark.anyio
+async def test_saved_totals_are_read():
+    totals = MeterTotals(FilePath(__file__).parent / "saved")
+    await totals.load()
+    assert totals.export(Path.parse("home.grid"), 13_999.9) == 14_000
