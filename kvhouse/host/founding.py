@@ -218,7 +218,7 @@ def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
 def _copy_keyrings(part: Map, house_folder: FilePath, agent_folder: FilePath) -> str:
     """Copy the keyrings that an agent's secrets name without a folder. A service cannot read the house's folder.
 
-    Returns their checksums as comments for the agent's secrets file, so that the agent is told of a new keyring.
+    Returns their checksums as comments for the agent's secrets file, so that the agent notices a new keyring.
     """
     comments = []
     for secret in part.values():

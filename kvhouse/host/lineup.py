@@ -149,7 +149,7 @@ class Lineup(msgspec.Struct, frozen=True):
 
     def outdated_by(self, wanted: Lineup) -> set[str]:
         """Return the programs that must stop for the `wanted` ones to run. Those among them start again."""
-        outdated = {name for name, one in self.programs.items() if not one.can_become(wanted.programs.get(name))}
+        outdated = {name for name, old in self.programs.items() if not old.can_become(wanted.programs.get(name))}
         if not self.keeps_shared_process(wanted):
             outdated.update(self.shared())
         return outdated

@@ -47,23 +47,23 @@ async def foresee_restarts(link: CommandSession, plan: ApplyPlan, folder: FilePa
     """Return what restarts if the plan for the house in `folder` is applied."""
     statuses = await rows_below(link, STATUS)
     foresight = _Foresight(plan, folder, own_host(link), statuses)
-    found = []
+    foreseen = []
     is_simulated = any(isinstance(row.value, dict) and row.value.get(SIMULATED) for row in statuses.values())
     if not is_simulated:  # a simulation takes no options
         for path, report in (await rows_below(link, readiness.HOSTS)).items():
             if isinstance(report.value, dict):
-                found += foresight.on_host(str(path[-1]), report.value.get("agents", ()))
+                foreseen += foresight.on_host(str(path[-1]), report.value.get("agents", ()))
     for root in sorted(foresight.before.survey.plans, key=lambda root: root.key):
         name = name_of(root)
         hosts = foresight.hosts_of(name)
-        if not hosts or any(restart.program == name and restart.host in hosts for restart in found):
+        if not hosts or any(restart.program == name and restart.host in hosts for restart in foreseen):
             continue
         concerned = Concerned(is_whole_agent=False) if is_simulated else await foresight.ask_about_secrets(link, root)
         if concerned.is_whole_agent:
-            found += [Restart(name, foresight.before.devices(root), host) for host in sorted(hosts)]
+            foreseen += [Restart(name, foresight.before.devices(root), host) for host in sorted(hosts)]
         else:
-            found += restarts.of_bindings(root, foresight.before, foresight.after, concerned.bindings)
-    return found
+            foreseen += restarts.of_bindings(root, foresight.before, foresight.after, concerned.bindings)
+    return foreseen
 
 
 class _Foresight:

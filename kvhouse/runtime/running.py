@@ -75,7 +75,7 @@ def _wait_for_restarts(programs: Lineup, guests: Collection[str], since: float) 
             has_failed = state.failure and not state.pid
             if state.started >= since or has_failed:
                 break
-            time.sleep(POLL_S)
+            time.sleep(POLL_S)  # that process announces nothing, and only rewrites its file
 
 
 def resume(request: Request, before: Lineup | None, start: Start) -> None:

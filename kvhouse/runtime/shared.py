@@ -217,13 +217,13 @@ async def _serve(first: Description, config: NodeConfig, logs: SharedLog, file: 
 
     async def follow(wanted: Mapping[str, Description]) -> None:
         for stage in sorted({one.stage for one in running.values()}, reverse=True):
-            of_stage = [name for name, one in running.items() if one.stage == stage]
+            of_stage = [name for name, guest in running.items() if guest.stage == stage]
             gone = [name for name in of_stage if not running[name].can_become(wanted.get(name))]
             await guests.stop(gone)
             for name in gone:
                 del running[name]
         await node.follow(wanted[NODE])
-        for name in [name for name, one in running.items() if one != wanted[name]]:
+        for name in [name for name, guest in running.items() if guest != wanted[name]]:
             running[name] = wanted[name]
             guests.change_log(name, wanted[name])
             review_secrets()

@@ -97,7 +97,8 @@ def _is_plain(journal: Journal, rule: Condition) -> bool:
     has_groups = any(channel.role == "group" for channel in journal.channels.values())
     has_contacts = all(channel.role == "contact" for channel in inputs_of(journal, rule).values())
     is_own = not output.attributes and output.path not in journal.trials
-    return output.role == "relay" and is_own and has_contacts and not has_groups
+    is_lone_relay = output.role == "relay" and not has_groups
+    return is_lone_relay and is_own and has_contacts
 
 
 def _unsettled_since(journal: Journal, time: float) -> float:

@@ -160,7 +160,7 @@ def edits_name_what_stays(journal: Journal) -> Iterator[str]:
 def without_due_errors(journal: Journal) -> Journal:
     """Return the journal without the errors about mirrored relays that their rules have dropped.
 
-    On or off, such a relay stays as it is. :func:`edits_name_what_stays` asks for its error, which is no false alarm.
+    On or off, such a relay stays as it is. :func:`edits_name_what_stays` demands its error, so that error is right.
     """
     return replace(journal, looks=[_without_due_errors(journal, look) for look in journal.looks])
 

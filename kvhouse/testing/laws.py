@@ -144,7 +144,9 @@ def errors_tell(journal: Journal) -> Iterator[str]:
             if is_due and not is_reported and all(device in one.places for one in troubles):
                 yield f"{look.host} shows no error at {look.time:.1f} s, although {device} is off"
     for path, text in journal.looks[-1].errors.items() if journal.looks else ():
-        is_of_command = path.endswith((".command", ".clock")) or text.startswith(("late: ", "missed: ", "unseen: "))
+        is_of_command = path.endswith((".command", ".clock")) or text.startswith(("late: ", "missed: "))
+        if text.startswith("unseen: ") and journal.faults:  # it stays open for an hour after a gap
+            continue
         if text.startswith("not_moved: ") and _has_unmoved_door(journal, text):
             continue
         if text.startswith("left: ") and journal.names_edited_door(text):

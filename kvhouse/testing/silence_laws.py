@@ -102,11 +102,6 @@ def _wrong_since(journal: Journal, look: Look, since: float) -> Iterator[tuple[s
         has_dropped = any(move.cause == "power" for move in output.moves[1:])  # that can look like a wall switch
         is_wrong = len(wanted) == 1 and wanted.isdisjoint(real)
         is_known = output.path in look.values  # a new card may not have got the house yet
-        if (
-            is_wrong
-            and is_known
-            and not _awaits_first_run(output, source, look.time)
-            and not is_overruled
-            and not has_dropped
-        ):
+        is_excused = is_overruled or has_dropped or _awaits_first_run(output, source, look.time)
+        if is_wrong and is_known and not is_excused:
             yield output.path, f"{output.path} has not followed its rule for a minute"

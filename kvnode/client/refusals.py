@@ -34,7 +34,7 @@ class _Refusal(NamedTuple):
 
 
 class Refusals:
-    """What has come of a client's attempts to connect."""
+    """The results of a client's attempts to connect."""
 
     def __init__(self) -> None:
         self._admitted_at: Final[set[Address]] = set()

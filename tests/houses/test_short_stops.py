@@ -74,3 +74,8 @@ def test_a_safety_hold_of_the_meantime_wins_until_it_ends() -> None:
 def test_a_boot_puts_back_nothing_while_the_clock_may_be_wrong() -> None:
     house = HOUSE.format(kind="modbus", verb="set", more="")
     play(f"{house}\ntime server of pi is away\nshut down pi\npower off pi\npower on pi\nmend\nrun 15 s\n{SAFE}")
+
+
+def test_the_opposite_command_lasts_after_a_value_was_put_back() -> None:
+    opposite = "set home.heater false\nset home.pump true\nrun 2 min\n"
+    play(stopped("") + AS_BEFORE + opposite + SAFE + "kill mqtt/bus\nstart mqtt/bus\nrun 15 s\n" + SAFE)

@@ -91,7 +91,7 @@ class Machine:
 def secret_fingerprint(secret: Any, folder: Path) -> str:
     """Return a text that changes with the secrets of a host or device, and with their keyring in `folder`.
 
-    It is empty if there are none.
+    Without secrets, the text is empty.
     """
     if not secret or not isinstance(secret, dict):
         return ""

@@ -174,7 +174,7 @@ class ClientSession:
             self._streams.change_rights(self._shared.access.effective_rights(rights))
 
     def _dismiss(self, why: str) -> None:
-        """Tell the client that it is no longer admitted, and close the connection."""
+        """Send the client the reason for its refusal, and close the connection."""
         self._gate.rights = Rights(())
         self._connection.queue(framed(p.Fail(0, "login_required", why)))
         self._connection.push()

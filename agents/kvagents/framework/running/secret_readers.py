@@ -84,8 +84,8 @@ class SecretReaders:
             present = self._machine.secret_fingerprints()
         except Failed:
             return
-        for reader, found in list(self._fingerprints.items()):
-            if any(present.get(name, "") != fingerprint for name, fingerprint in found.items()):
+        for reader, used in list(self._fingerprints.items()):
+            if any(present.get(name, "") != fingerprint for name, fingerprint in used.items()):
                 self._outdated.add(reader)
         if None in self._outdated:
             self._restart_agent()
@@ -108,8 +108,8 @@ class SecretReaders:
         """Answer :func:`concerned_by`."""
         names = question.get("names")
         readers = []
-        for reader, found in list(self._fingerprints.items()):
-            if not isinstance(names, list) or any(name in names for name in found):
+        for reader, used in list(self._fingerprints.items()):
+            if not isinstance(names, list) or any(name in names for name in used):
                 readers.append(reader)
         yield None in readers
         bindings = list(self._bindings_of(readers))
